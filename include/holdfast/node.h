@@ -80,9 +80,9 @@ struct node_host {
                    const unsigned char digest[AUTH_DIGEST_SIZE]);
     /* A traced write that a follower forwarded has completed.  May be NULL. */
     void (*traced)(void *arg, const struct op *op, uint64_t took_us);
-    /* A cluster that has superseded this one runs at `raft_addr`, and this node has recorded that
-     * (SUPERSEDED_ROW): end the process.  Also called by node_new. */
-    void (*superseded)(void *arg, const char *raft_addr);
+    /* This node is fenced, because a cluster that has superseded its own has answered at
+     * `raft_addr`.  It keeps running.  node_new calls this if an earlier run was fenced. */
+    void (*fenced)(void *arg, const char *raft_addr);
     void *arg;
 };
 

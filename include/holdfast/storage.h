@@ -401,8 +401,8 @@ static inline struct lineage identity_lineage(const struct identity *identity)
                                              : (struct lineage){ .origin = identity->cluster };
 }
 
-/* A row of the log's `meta`: the raft address of the cluster that this node has stopped for.  Empty
- * after `holdfast resume`. */
+/* A row of the log's `meta`: the raft address of the cluster that has fenced this node.  Empty
+ * after the fence has ended. */
 #define SUPERSEDED_ROW "superseded"
 /* A row of the log's `meta`: the directory's secret key (DIRECTORY_KEY_SIZE), in hexadecimal. */
 #define DIRECTORY_KEY_ROW "receipt_key"

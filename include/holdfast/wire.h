@@ -640,9 +640,10 @@ struct member_report {
     uint32_t write_ms; /* what its latest log write took, or has taken so far */
     uint32_t pause_ms; /* for which it may fall silent; up to 255 steps */
     struct measurements measured;
-    uint8_t priority;      /* --leader-priority */
-    raft_term pinned_term; /* an operator has chosen the receiver to lead this term */
-    bool witness;          /* the sender is one, with this mark and this checksum of its roster: */
+    uint8_t priority;        /* --leader-priority */
+    raft_term pinned_term;   /* an operator has chosen the receiver to lead this term */
+    bool has_lasting_leader; /* the sender has had a leader for longer than an election takes */
+    bool witness; /* the sender is one, with this mark and this checksum of its roster: */
     struct raft_position mark;
     uint64_t roster;
 };

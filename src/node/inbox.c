@@ -183,6 +183,14 @@ static bool needs_data(const struct frame *frame)
             !command_has_type(frame->forward.command, COMMAND_ANNOUNCE));
 }
 
+/* A fenced node must count for no majority, so it only takes the reports that can end its fence. */
+static bool is_ignored(const struct node *node, const struct frame *frame, bool is_from_witness)
+{
+    if (node->is_fenced)
+        return frame->type != FRAME_REPORT && frame->type != FRAME_REPORT_REPLY;
+    return needs_data(frame) && (node_is_witness(node) || is_from_witness);
+}
+
 enum verdict inbox_body(void *arg, const struct envelope *envelope, struct blob *body,
                         struct slice frames, char *why)
 {
@@ -198,7 +206,7 @@ enum verdict inbox_body(void *arg, const struct envelope *envelope, struct blob 
     enum err err;
     while ((err = frame_decode(&frames, &scratch, &frame)) == OK ||
            (err == ERR_FOREIGN && envelope->has_newer_frames))
-        if (err != OK || (needs_data(&frame) && (node_is_witness(node) || is_from_witness)))
+        if (err != OK || is_ignored(node, &frame, is_from_witness))
             continue;
         else if (frame.type == FRAME_RAFT)
             on_raft(node, envelope, &frame, body);

@@ -6,6 +6,8 @@
 #include "health/space.h"
 #include "membership/configs.h"
 #include "membership/membership.h"
+#include "membership/refusals.h"
+#include "membership/split_guard.h"
 #include "membership/survivors.h"
 #include "replication/log_writer.h"
 #include "replication/replication.h"
@@ -114,10 +116,10 @@ static void on_refused(void *arg, raft_id peer, const char *why)
 {
     struct node *node = arg;
     split_on_refused(node, peer, why);
-    enum identity_of_self self = identity_refused(node, peer, &why);
-    if (self == IDENTITY_REPLACED)
+    enum refusal_outcome outcome = refusals_take(node, peer, &why);
+    if (outcome == REFUSAL_PROVES_REPLACEMENT)
         node->host.refused(node->host.arg, why);
-    else if (self == IDENTITY_REMOVED)
+    else if (outcome == REFUSAL_PROVES_REMOVAL)
         note_removed(node, why);
 }
 
@@ -505,6 +507,7 @@ static const struct node_task {
     { latency_run, NULL, latency_start, STATE(latency), .witness = true },
     { core_run, core_deadline, STATE(core), .witness = true },
     { split_run, NULL, split_start, STATE(split), .witness = true },
+    { .run = refusals_run },
     { .run = end_refused_requests, .witness = true },
     { survivors_run, STATE(survivors), .witness = true },
     { leadership_run, NULL, leadership_start, STATE(leadership) },
@@ -584,7 +587,6 @@ static void log_done(void *arg, struct log_job *job)
         probation_on_write(node);
     writes_logged(node);
     lost_saved(node, job);
-    split_saved(node, job);
     promise_saved(node, job);
     repair_saved(node, job);
     defrag_saved(node, job);

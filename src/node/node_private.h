@@ -86,7 +86,9 @@ struct node {
     bool stateless;          /* the state is damaged, and `sm` is empty; implies `installing` */
     bool logs_only;          /* it cannot apply entries, but stores them, because no majority can */
     bool lost;               /* it has lost acknowledged writes, and will stop */
-    bool abstains;           /* it takes no part in elections (split_guard.c) */
+    bool abstains;           /* it takes no part in elections (split_guard.h) */
+    bool is_fenced;          /* a newer cluster may have superseded its own (split_guard.h) */
+    bool is_disputed;        /* it has founded a cluster alone, but another lists it (refusals.h) */
     uint64_t next_request;   /* next request id; unique within this process */
 
     /* An entry that this program does not know, and its sender (inbox.c); index 0: none. */

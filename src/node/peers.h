@@ -28,8 +28,9 @@ struct peer {
     uint64_t last_contact_ms; /* time of its last message; 0: never */
     uint64_t last_ms;         /* non-member: time of its last message, or of its removal */
     uint64_t refusal_logged_ms;
-    uint64_t refused_ms; /* when it last refused this node as removed or replaced; 0:
-                          * never */
+    /* refusals.c: when the peer last refused this node as removed or replaced (0: never), and when
+     * this node last greeted it to learn whether it still does. */
+    uint64_t refused_ms, greeted_ms;
 
     /* peers.c: detects address changes and duplicate requests */
     bool moved;                /* it advertises another address than the configuration */
@@ -62,6 +63,7 @@ struct peer {
         uint64_t proof;
     } receipt;
     struct member_report report; /* its last one; pause_ms is 0 once its connection has been lost */
+    uint64_t report_ms;          /* when that report arrived */
     uint64_t report_valid_until_ms;
     raft_term pinned_term;             /* for the reports to it */
     struct {                           /* health_probes.c */

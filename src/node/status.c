@@ -6,6 +6,7 @@
 #include "health/space.h"
 #include "membership/configs.h"
 #include "membership/membership.h"
+#include "membership/split_guard.h"
 #include "membership/survivors.h"
 #include "peers.h"
 #include "replication/log_writer.h"

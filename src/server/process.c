@@ -345,9 +345,9 @@ static void refused(void *arg, const char *why)
     server_refused(process_of(arg), why);
 }
 
-static void superseded(void *arg, const char *raft_addr)
+static void fenced(void *arg, const char *raft_addr)
 {
-    server_superseded(process_of(arg), raft_addr);
+    server_advise_on_fence(process_of(arg), raft_addr);
 }
 
 /* An orderly stop, as after a signal. */
@@ -407,7 +407,7 @@ static int open_node(struct process *process)
     struct node_host host = loop_host(&process->loop);
     host.refused = refused;
     host.removed = removed;
-    host.superseded = superseded;
+    host.fenced = fenced;
     host.damaged = damaged;
     host.is_root = is_root;
     host.unseal = unseal;

@@ -103,8 +103,8 @@ bool server_is_movable(const char *path);
 /* The cluster refuses this node permanently: logs the command to join again, and ends the process.
  */
 _Noreturn void server_refused(const struct process *process, const char *why);
-/* A newer cluster runs at `raft_addr`: logs the commands for both choices, and ends the process. */
-_Noreturn void server_superseded(const struct process *process, const char *raft_addr);
+/* A newer cluster runs at `raft_addr`: logs the fence, and the commands for both choices. */
+void server_advise_on_fence(const struct process *process, const char *raft_addr);
 /* A shell command that makes this node a new member with an empty directory.  `join`: a member of
  * the cluster, NULL: those that this node knows; `replace`: the member to replace, or NULL.  The
  * caller frees it. */

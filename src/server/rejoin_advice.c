@@ -165,16 +165,16 @@ void server_refused(const struct process *process, const char *why)
     panic(EXIT_STATUS_REFUSED, "the cluster refuses this node: %s", why);
 }
 
-void server_superseded(const struct process *process, const char *raft_addr)
+void server_advise_on_fence(const struct process *process, const char *raft_addr)
 {
+    log_error("this node is fenced: it keeps its data, but neither votes nor serves clients, "
+              "because it had no lasting leader and found a cluster that was recovered or restored "
+              "from its own",
+              "raft_addr=%s", raft_addr);
     advise_new_volume(process);
-    log_command("to set this node's data aside and join the newer cluster, run this",
+    log_command("to set this node's data aside and join the newer cluster, stop it and run this",
                 server_rejoin_command(process, raft_addr, NULL));
-    log_command("to continue with the old cluster instead, stop all nodes of the newer one, run "
-                "this, and start this node again",
+    log_command("to continue with the old cluster instead, stop all nodes of the newer one and "
+                "this node, run this, and start this node again",
                 server_tool_command("resume", process->path));
-    panic(EXIT_STATUS_REFUSED,
-          "this node stops and keeps its data: it had no lasting leader, and found a cluster at %s "
-          "that was recovered or restored from its own",
-          raft_addr);
 }

@@ -1,5 +1,5 @@
-/* resume.c - holdfast resume: lets a node start again that has stopped because it met a cluster
- * which was recovered or restored from its own (src/node/membership/membership.h). */
+/* resume.c - holdfast resume: ends the fence of a node that has met a cluster which was recovered
+ * or restored from its own (src/node/membership/split_guard.h). */
 #include <holdfast/command_line.h>
 #include <holdfast/server.h>
 #include <holdfast/tools.h>
@@ -13,7 +13,7 @@ static void clear_row(struct log_store *log)
     log->ops->submit(log, job);
 }
 
-/* `raft_addr` (META_TEXT_MAX bytes) receives the newer cluster's address, if the node has stopped.
+/* `raft_addr` (META_TEXT_MAX bytes) receives the newer cluster's address, if the node is fenced.
  */
 static enum err resume(const struct options *options, const char *path, char *raft_addr,
                        char *message)
@@ -52,12 +52,13 @@ static int run(const struct options *options)
         return command_fail(err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_USAGE, "%s",
                             message);
     if (raft_addr[0] == '\0')
-        puts("nothing to do: this node has not stopped for a newer cluster");
+        puts("nothing to do: this node is not fenced");
     else
-        printf("resumed: this node can start again.  First stop all nodes of the newer cluster,\n"
-               "including the one at %s.  Then start this node with its previous flags.\n"
-               "It does not have the writes that the newer cluster has accepted.\n",
-               raft_addr);
+        printf(
+            "resumed: this node is no longer fenced.  First stop all nodes of the newer cluster,\n"
+            "including the one at %s.  Then start this node with its previous flags.\n"
+            "It does not have the writes that the newer cluster has accepted.\n",
+            raft_addr);
     return EXIT_STATUS_OK;
 }
 
@@ -65,8 +66,8 @@ int resume_command(int argc, char **argv)
 {
     static const struct usage usage = {
         .arguments = "",
-        .summary = "lets a node start again that has stopped because it met a cluster which was\n"
-                   "recovered or restored from its own\n\n"
+        .summary = "ends the fence of a node that has met a newer copy of its cluster, made by\n"
+                   "holdfast recover or restore; the node must be stopped\n\n"
                    "Use the flags of the node; --data-dir and --id identify it.  See holdfast(1).",
         .flags = options_table,
         .groups = OPTION_RECOVER,

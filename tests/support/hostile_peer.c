@@ -505,6 +505,7 @@ static void fill_other_small(struct hostile *h, struct frame *frame)
         frame->report.priority = (uint8_t)about(h, 1);
         frame->report.pinned_term = a_term(h);
         frame->report.witness = one_in(h, 2);
+        frame->report.has_lasting_leader = frame->report.priority % 2;
         frame->report.mark.index = about(h, h->last);
         frame->report.mark.term = a_term(h);
     }

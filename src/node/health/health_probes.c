@@ -4,6 +4,7 @@
 
 #include "../membership/configs.h"
 #include "../membership/membership.h"
+#include "../membership/split_guard.h"
 #include "../peers.h"
 #include "../replication/log_writer.h"
 #include "diagnosis.h"
@@ -65,6 +66,7 @@ void probes_on_report(struct node *node, raft_id from, const struct frame *frame
 {
     struct peer *peer = peers_find(node, from);
     peer->report = frame->report;
+    peer->report_ms = node_now(node);
     if (frame->report.pinned_term - node->term <= 1)
         node->pinned_term = frame->report.pinned_term;
     peer->report_valid_until_ms =
@@ -140,6 +142,7 @@ static void send_report(struct node *node, raft_id to, bool measure)
     frame.report.measured = node->probes->own;
     frame.report.priority = node->config.leader_priority;
     frame.report.pinned_term = peer->pinned_term;
+    frame.report.has_lasting_leader = split_has_lasting_leader(node);
     frame.report.witness = node_is_witness(node);
     if (frame.report.witness) {
         frame.report.mark = raft_last_position(node->raft);

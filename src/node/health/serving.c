@@ -26,6 +26,16 @@ static bool is_removed(const struct node *node)
     return node->removed;
 }
 
+static bool is_fenced(const struct node *node)
+{
+    return node->is_fenced;
+}
+
+static bool is_disputed(const struct node *node)
+{
+    return node->is_disputed;
+}
+
 static bool is_stopping(const struct node *node)
 {
     return node->stopping;
@@ -91,6 +101,16 @@ static const struct serving_rule {
       .obstacle = { "removed", "node removed", "this node was removed from the cluster", PART_NODE,
                     .refusal = ERR_SHUTTING_DOWN },
       .closes = GATE_DATA | GATE_CLEANUP | GATE_IN_FLIGHT },
+    { .applies = is_fenced,
+      .obstacle = { "fenced", "node fenced",
+                    "this node has met a cluster that was recovered or restored from its own",
+                    PART_NODE, .refusal = ERR_NO_LEADER, .is_waiting = true },
+      .closes = GATE_CLIENT | GATE_MEMBER_CHANGE | GATE_DATA | GATE_CLEANUP | GATE_IN_FLIGHT },
+    { .applies = is_disputed,
+      .obstacle = { "disputed", "node disputed",
+                    "another cluster lists this node with another data directory", PART_NODE,
+                    .refusal = ERR_NO_LEADER, .is_waiting = true },
+      .closes = GATE_CLIENT | GATE_MEMBER_CHANGE },
     { .applies = is_stopping,
       .obstacle = { "shutting_down", "node stopping", "this node is stopping", PART_NODE,
                     .refusal = ERR_SHUTTING_DOWN },

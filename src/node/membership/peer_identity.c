@@ -3,19 +3,21 @@
  * back under its old id and vote twice, whichever nodes met it before (B37).
  *
  * The Raft core counts no vote and no acknowledgement from another data directory.  Here such a
- * node is refused with the reason, and stops. */
+ * node is refused with the reason; refusals.h says what it concludes from that. */
 #include "membership.h"
 
 #include "../peers.h"
 #include "configs.h"
+#include "refusals.h"
+#include "split_guard.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
 /* Refusals begin with a word that the refused node understands.  Both nodes log them, so they say
  * which node they mean. */
-static const char REPLACED[] = REFUSAL_REPLACED, REMOVED[] = "removed", RECOVERED[] = "recovered",
-                  KNOWN[] = "known";
+static const char REPLACED[] = REFUSAL_REPLACED, REMOVED[] = REFUSAL_REMOVED,
+                  RECOVERED[] = "recovered", KNOWN[] = REFUSAL_KNOWN;
 
 /* A member of the cluster that this node was taken out of by `holdfast recover`. */
 static void refuse_former(struct node *node, const struct envelope *envelope, char *why)
@@ -44,15 +46,6 @@ static void list_members(const struct node *node, char *out, size_t size)
                                  current->raft_addr[i]);
 }
 
-/* Whether `cluster` is the id that the initial members would get without a restored backup. */
-static bool is_fresh_cluster_id(const struct node *node, uint64_t cluster)
-{
-    raft_id ids[MEMBERS_MAX];
-    for (uint32_t i = 0; i < node->config.n_members; i++)
-        ids[i] = node->config.members[i].id;
-    return node->config.n_members > 0 && cluster == cluster_id_of(ids, node->config.n_members);
-}
-
 /* The log records another data directory for it. */
 static bool has_other_incarnation(const struct node *node, const struct envelope *envelope)
 {
@@ -70,13 +63,6 @@ static bool is_voters_address(const struct node *node, const char *raft_addr)
             strcmp(current->raft_addr[i], raft_addr) == 0)
             return true;
     return false;
-}
-
-/* Whether this node bootstrapped an empty cluster alone and is still its only member. */
-static bool bootstrapped_alone(const struct node *node)
-{
-    const struct identity *own = &node->config.identity;
-    return configs_current(node)->members.n == 1 && own->cluster == cluster_id_of(&own->id, 1);
 }
 
 /* An unknown node is greeted: it may know another data directory under this node's id, and its
@@ -99,9 +85,9 @@ static void refuse_cluster(struct node *node, const struct envelope *envelope, c
     const struct identity *own = &node->config.identity;
     /* A member of another cluster takes this node for one of its own.  This node may have lost its
      * disk, and bootstrapped again with its old flags. */
-    if (bootstrapped_alone(node) && peers_find(node, envelope->from) != NULL)
+    if (refusals_is_lone_founder(node) && peers_find(node, envelope->from) != NULL)
         peers_greet(node, envelope->from);
-    else if (bootstrapped_alone(node))
+    else if (refusals_is_lone_founder(node))
         add_unknown_peer(node, envelope);
     /* Also match by address: a member that was replaced there has a different id. */
     if (has_other_incarnation(node, envelope) ||
@@ -122,7 +108,7 @@ static void refuse_cluster(struct node *node, const struct envelope *envelope, c
                         "node %s is in cluster %016" PRIx64
                         " with the members %s; the refused node is in %016" PRIx64 ": ",
                         own->name, own->cluster, members, envelope->cluster);
-    if (configs_bootstrapping(node) && is_fresh_cluster_id(node, envelope->cluster))
+    if (configs_bootstrapping(node) && refusals_is_fresh_cluster_id(node, envelope->cluster))
         snprintf(why + used, REFUSAL_MAX - (size_t)used,
                  "this cluster started from a backup: the refused node must restore the same file "
                  "too, into an empty data directory (holdfast restore FILE, then its flags); a "
@@ -241,49 +227,4 @@ enum verdict identity_check(struct node *node, const struct envelope *envelope, 
         peers_note_address(node, peer, envelope->raft_addr);
     peer->last_contact_ms = peer->last_ms;
     return VERDICT_ACCEPTED;
-}
-
-static bool refuses(const struct node *node, const struct peer *peer)
-{
-    return peer->member && peer->refused_ms != 0 &&
-           node_now(node) < peer->refused_ms + REFUSAL_VALID_MS;
-}
-
-/* Only members can report that this node was removed or replaced.  One may be faulty, so two must
- * agree if there are that many.  Refusals repeat, so there is no need to wait for all.  A leader
- * that still accepts this node overrides them. */
-static bool is_refused_by_members(const struct node *node)
-{
-    const struct peer *leader = peers_find(node, node->leader);
-    uint32_t members = 0, refusing = 0;
-    for (uint32_t i = 0; i < node->n_peers; i++) {
-        members += node->peers[i].member;
-        refusing += refuses(node, &node->peers[i]);
-    }
-    return refusing >= (members > 1 ? 2 : 1) &&
-           (node->leader == 0 || (leader != NULL && refuses(node, leader)));
-}
-
-static bool begins_with(const char *why, const char *word)
-{
-    return strncmp(why, word, strlen(word)) == 0;
-}
-
-/* A node with no data of its own believes a refusal from any member of its former cluster. */
-enum identity_of_self identity_refused(const struct node *node, raft_id by, const char **why)
-{
-    struct peer *peer = peers_find(node, by);
-    bool removed = begins_with(*why, REMOVED), replaced = begins_with(*why, REPLACED);
-    if (peer != NULL && (removed || replaced))
-        peer->refused_ms = node_now(node);
-    bool empty =
-        bootstrapped_alone(node) ||
-        (configs_bootstrapping(node) && is_fresh_cluster_id(node, node->config.identity.cluster));
-    if (!empty && !is_refused_by_members(node))
-        return IDENTITY_FINE;
-    if (removed) {
-        *why += strlen(REMOVED) + 2;
-        return IDENTITY_REMOVED;
-    }
-    return replaced || (empty && begins_with(*why, KNOWN)) ? IDENTITY_REPLACED : IDENTITY_FINE;
 }

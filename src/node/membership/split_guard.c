@@ -1,5 +1,5 @@
-/* split_guard.c - notices a superseded cluster from both sides, and stops its members. */
-#include "membership.h"
+/* split_guard.c - notices a superseded cluster from both sides, and fences its members. */
+#include "split_guard.h"
 
 #include "../peers.h"
 #include "../replication/log_writer.h"
@@ -10,17 +10,19 @@
 static const char LINEAGE_WORD[] = "; lineage ", DRILL_ROW[] = "drill";
 
 struct split {
-    uint64_t started_ms;
+    uint64_t counting_from_ms; /* the start of this process, or the end of the last fence */
     uint64_t serving_ms;  /* since when it has had leaders, with only ordinary elections; or 0 */
-    struct lineage drill; /* a newer cluster that does not stop this node */
+    struct lineage drill; /* a newer cluster that does not fence this node */
     struct other_cluster other; /* the latest */
     uint64_t other_ms;          /* when it was last heard of; 0: never */
     /* A newer cluster has answered here, and no leader has outlasted that yet; "": none has. */
     char superseded_at[ADDRESS_MAX + 1];
     struct lineage met; /* that cluster */
     uint64_t met_ms;    /* its first answer */
-    bool stopping;
     bool is_logged; /* the log says that a newer cluster runs, and not yet that this has ended */
+    uint64_t fenced_ms; /* when the fence began, or when this process found it recorded */
+    /* The latest answer of a newer cluster, or the start of this process. */
+    uint64_t newer_answer_us;
 };
 
 static void note_other(struct node *node, const char *raft_addr, bool is_newer)
@@ -35,6 +37,8 @@ static void note_other(struct node *node, const char *raft_addr, bool is_newer)
 const struct other_cluster *split_other_cluster(const struct node *node)
 {
     const struct split *split = node->split;
+    if (node->is_fenced)
+        return &split->other;
     if (split->other_ms == 0 || node_now(node) >= split->other_ms + REFUSAL_VALID_MS)
         return NULL;
     for (const struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++)
@@ -96,7 +100,8 @@ void split_on_refused(struct node *node, raft_id by, const char *why)
             "raft_addr=%s see=\"holdfast doctor\"", peer->raft_addr);
     split->is_logged = true;
     note_other(node, peer->raft_addr, true);
-    if (split->stopping || theirs.founded_ms == split->drill.founded_ms)
+    split->newer_answer_us = node_now_us(node);
+    if (node->is_fenced || theirs.founded_ms == split->drill.founded_ms)
         return;
     if (split->superseded_at[0] == '\0')
         split->met_ms = node_now(node);
@@ -124,8 +129,78 @@ static void keep_serving(struct node *node)
     split->drill = split->met;
     lineage_text(split->drill, text);
     log_writer_save_row(node, DRILL_ROW, text);
-    log_warn("this cluster had not lost its majority: this node will never stop for the newer one",
+    log_warn("this cluster had not lost its majority: the newer one will never fence this node",
              "raft_addr=%s", split->other.raft_addr);
+}
+
+bool split_has_lasting_leader(const struct node *node)
+{
+    const struct split *split = node->split;
+    return node->leader != 0 && !node->is_fenced && split->serving_ms != 0 &&
+           node_now(node) >= split->serving_ms + node_election_ms(node);
+}
+
+/* ---- the fence */
+
+static void begin_fence(struct node *node)
+{
+    struct split *split = node->split;
+    node->is_fenced = node->abstains = true;
+    split->fenced_ms = node_now(node);
+    note_other(node, split->superseded_at, true);
+    node->host.fenced(node->host.arg, split->superseded_at);
+    node_wake(node);
+}
+
+static void end_fence(struct node *node, const char *reason)
+{
+    node->is_fenced = false;
+    node->split->counting_from_ms = node_now(node);
+    node->split->serving_ms = 0;
+    log_writer_save_row(node, SUPERSEDED_ROW, "");
+    log_info("this node is no longer fenced", "why=\"%s\"", reason);
+}
+
+/* The voter must have answered a report that this node sent on a connection of its own.  A process
+ * that dials in, or calls back, only claims to be at that address.  The newer cluster may hold the
+ * address of another voter too, so it must also have fallen silent. */
+static bool has_voter_returned(const struct node *node)
+{
+    const struct split *split = node->split;
+    uint64_t silent_from_us = split->newer_answer_us + 1000 * node_election_ms(node);
+    for (const struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++)
+        if (strcmp(peer->raft_addr, split->superseded_at) == 0 &&
+            is_voter_at_configured_address(node, peer))
+            return peer->probe.answered_us > silent_from_us &&
+                   peers_link_status(node, peer->id).failure == NULL;
+    return false;
+}
+
+/* A heartbeat would not show this: its sender may be an old leader that was only suspended. */
+static bool does_majority_serve(const struct node *node)
+{
+    const struct raft_members *members = &configs_current(node)->members;
+    uint32_t serving = 0;
+    for (uint32_t i = 0; i < members->n; i++) {
+        const struct peer *peer = peers_find(node, members->at[i].id);
+        bool is_recent = peer != NULL && peer->report_ms > node->split->fenced_ms &&
+                         node_now(node) < peer->report_valid_until_ms;
+        serving += members->at[i].voter && is_recent && peer->report.has_lasting_leader;
+    }
+    return serving > configs_voters(configs_current(node)) / 2;
+}
+
+static void review_fence(struct node *node)
+{
+    if (has_voter_returned(node)) {
+        end_fence(node, "a member of its own cluster answers at that address again");
+        node->split->superseded_at[0] = '\0';
+        node->abstains = false;
+    } else if (does_majority_serve(node)) {
+        /* The newer cluster may still be there, so the node abstains until its leader has lasted.
+         */
+        end_fence(node, "a majority of the voters serves without it");
+    }
 }
 
 /* A leader counts once it has lasted as long as an election may take: when a partition heals, the
@@ -139,43 +214,43 @@ void split_run(struct node *node)
         log_info("the other cluster no longer answers", "raft_addr=%s", split->other.raft_addr);
         split->is_logged = false;
     }
+    if (node->is_fenced) {
+        review_fence(node);
+        return;
+    }
     if (node->leader != 0 && split->serving_ms != 0 && split->superseded_at[0] == '\0')
         return;
     uint64_t now_ms = node_now(node), election_ms = node_election_ms(node);
-    uint64_t led_ms = node->leader != 0 ? now_ms : max_u64(node->leader_lost_ms, split->started_ms);
+    uint64_t led_ms =
+        node->leader != 0 ? now_ms : max_u64(node->leader_lost_ms, split->counting_from_ms);
     bool is_overdue = now_ms >= led_ms + election_ms;
     if (is_overdue)
         split->serving_ms = 0;
     else if (node->leader != 0 && split->serving_ms == 0)
         split->serving_ms = now_ms;
-    if (split->superseded_at[0] == '\0' || split->stopping)
+    if (split->superseded_at[0] == '\0')
         return;
     bool has_lasted =
         split->serving_ms != 0 && (led_ms >= split->serving_ms + election_ms || is_drill(node));
     node->abstains = !has_lasted;
-    split->stopping = is_overdue || (node->role == RAFT_LEADER && !has_lasted);
-    if (split->stopping)
+    if (is_overdue || (node->role == RAFT_LEADER && !has_lasted)) {
         log_writer_save_row(node, SUPERSEDED_ROW, split->superseded_at);
-    else if (has_lasted && node->leader != 0 && now_ms >= split->met_ms + election_ms)
+        begin_fence(node);
+    } else if (has_lasted && node->leader != 0 && now_ms >= split->met_ms + election_ms) {
         keep_serving(node);
-}
-
-void split_saved(struct node *node, const struct log_job *job)
-{
-    const char *raft_addr = log_writer_saved_row(job, SUPERSEDED_ROW);
-    if (raft_addr != NULL)
-        node->host.superseded(node->host.arg, raft_addr);
+    }
 }
 
 void split_start(struct node *node)
 {
     struct split *split = node->split = memory_new(sizeof *split);
     char text[META_TEXT_MAX];
-    split->started_ms = node_now(node);
+    split->counting_from_ms = node_now(node);
+    split->newer_answer_us = node_now_us(node);
     if (node->log->ops->meta_get(node->log, DRILL_ROW, text) == OK)
         (void)lineage_parse(text, &split->drill);
     if (node->log->ops->meta_get(node->log, SUPERSEDED_ROW, text) != OK || text[0] == '\0')
         return;
-    node->abstains = split->stopping = true;
-    node->host.superseded(node->host.arg, text);
+    snprintf(split->superseded_at, sizeof split->superseded_at, "%.*s", ADDRESS_MAX, text);
+    begin_fence(node);
 }

@@ -80,9 +80,9 @@ static void check_fault_flags(struct directory_check *check)
                 "this node was removed from the cluster: %s", text);
     if (get_text(check->log, SUPERSEDED_ROW, text))
         problem(check->report, "membership",
-                "start it: it prints the command that joins the newer cluster, and the one "
+                "start it: it logs the command that joins the newer cluster, and the one "
                 "that resumes the old",
-                "this node has stopped, because a cluster that was recovered or restored from "
+                "this node is fenced, because a cluster that was recovered or restored from "
                 "its own ran at %s",
                 text);
     if (get_text(check->log, "lost_writes", text))

@@ -173,6 +173,8 @@ static bool decode_chunk(struct reader *reader, struct frame *out)
 
 enum { REPORT_HEADER_SIZE = 80, LINK_SIZE = 12 };
 
+enum { REPORT_WITNESS = 1, REPORT_LASTING_LEADER = 2 }; /* the flags of a report */
+
 static size_t report_size(const struct frame *frame)
 {
     return REPORT_HEADER_SIZE + (size_t)frame->report.measured.n * LINK_SIZE;
@@ -193,7 +195,8 @@ static void write_report(struct writer *writer, const struct frame *frame)
     write_u8(writer, (uint8_t)(frame->report.pause_ms / PAUSE_STEP_MS));
     write_u32(writer, frame->report.write_ms);
     write_u8(writer, frame->report.priority);
-    write_u8(writer, frame->report.witness);
+    write_u8(writer, (frame->report.witness ? REPORT_WITNESS : 0) |
+                         (frame->report.has_lasting_leader ? REPORT_LASTING_LEADER : 0));
     write_u16(writer, measured->blocked);
     write_u64(writer, frame->report.pinned_term);
     write_u64(writer, frame->report.mark.index);
@@ -219,14 +222,17 @@ static bool read_report(struct reader *reader, struct frame *out)
     out->report.pause_ms = (uint32_t)read_u8(reader) * PAUSE_STEP_MS;
     out->report.write_ms = read_u32(reader);
     out->report.priority = read_u8(reader);
-    out->report.witness = read_bool(reader);
+    uint8_t flags = read_u8(reader);
+    out->report.witness = flags & REPORT_WITNESS;
+    out->report.has_lasting_leader = flags & REPORT_LASTING_LEADER;
     measured->blocked = read_u16(reader);
     out->report.pinned_term = read_u64(reader);
     out->report.mark.index = read_u64(reader);
     out->report.mark.term = read_u64(reader);
     out->report.roster = read_u64(reader);
     if (measured->n > MEMBERS_MAX || measured->degraded >> DEGRADATIONS != 0 ||
-        measured->blocked >> measured->n != 0 || out->report.health >= HEALTHS)
+        measured->blocked >> measured->n != 0 || out->report.health >= HEALTHS ||
+        (flags & ~(REPORT_WITNESS | REPORT_LASTING_LEADER)) != 0)
         return false;
     for (uint32_t i = 0; i < measured->n; i++) {
         measured->peer[i] = read_u64(reader);

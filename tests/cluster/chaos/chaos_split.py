@@ -1,4 +1,4 @@
-"""Second clusters, made by `holdfast recover` and `holdfast restore`.  A drill is a fault like any other, and must stop
+"""Second clusters, made by `holdfast recover` and `holdfast restore`.  A drill is a fault like any other, and must fence
 nothing.  A real recovery gives up writes, so it comes after a run's history has been checked."""
 import http.client
 import os
@@ -10,8 +10,7 @@ from support import advice
 from support.chaos_cluster import seeded, shuffled
 from support.cluster import Node, ask, wait_for
 from support.commands import run as command
-
-STOPPED = 77
+from support.members import wait_fenced
 
 
 def save_backup(cluster, node, path):
@@ -78,7 +77,7 @@ def found_cluster(run, rng, survivor):
 
 
 def supersede(run):
-    """The old members return in any order, some of them twice.  None may be elected, and all must stop for good.  Then
+    """The old members return in any order, some of them twice.  None may be elected, and all must be fenced for good.  Then
     the operator goes back to the old cluster, which must have all of its data."""
     cluster, rng = run.cluster, seeded(run.seed, "supersede")
     survivor = rng.choice(cluster.data_nodes())
@@ -95,14 +94,15 @@ def supersede(run):
         node.start()
         # A member that has not met the new cluster yet would rightly help to elect a leader.
         wait_for(f"{node.name} meets the new cluster",
-                 lambda node=node: not node.running() or "split" in (node.status() or {}).get("alarms", ()), 60)
+                 lambda node=node: "split" in (node.status() or {}).get("alarms", ()), 60)
         time.sleep(rng.choice((0, 0.3)))
     for again in False, True:
         for node in old:
             if again:
                 node.start()
-            wait_for(f"{node.name} stops", lambda node=node: not node.running(), 60 + 40 * cluster.commit_s)
-            assert node.process.poll() == STOPPED, f"{node.name} ended with status {node.process.poll()}"
+            wait_fenced(node, 60 + 40 * cluster.commit_s)
+        for node in old:
+            node.stop()
         if not again:
             assert ask(survivor, "PUT", "/kv/new-cluster", {"value": ""}).status == 200
             survivor.kill()

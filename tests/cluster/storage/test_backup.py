@@ -12,7 +12,7 @@ import unittest
 from support.cluster import PATIENCE, PROGRAM, PATIENT, Cluster, main, wait_for
 from support.commands import backup, restore, run
 from support.load import Load
-from support.members import Joiner, members, wait_stored
+from support.members import Joiner, members, wait_fenced, wait_stored
 
 
 def fill(node, keys, size=200):
@@ -304,7 +304,7 @@ class LostMajority(unittest.TestCase):
             self.assertEqual(all_data(joined)[0]["new"][0], "1")
             old_member = others[0].launch([PROGRAM, "server", *old_flags, "--election-timeout=50000-60000ms"])
             cluster.nodes.append(old_member)
-            wait_for("it answers", old_member.status) # it waits for a leader before it stops
+            wait_for("it answers", old_member.status) # it waits for a leader before it is fenced
             endpoints = ",".join(node.http_addr for node in (old_member, survivor, joined))
             found = run("doctor", f"--endpoints={endpoints}").stdout
             self.assertIn(f"problem  {old_member.name}: still belongs to the old cluster", found)
@@ -312,7 +312,8 @@ class LostMajority(unittest.TestCase):
             self.assertIsNone(old_member.status()["leader"])
             old_member.stop()
             old_member.launch([PROGRAM, "server", *old_flags, "--election-timeout=600-1000ms"])
-            self.assertEqual(old_member.process.wait(40 * PATIENCE), 77)
+            wait_fenced(old_member)
+            old_member.stop()
             report = re.search('command="(.*)"', old_member.log())
             self.assertEqual(survivor.put("still", b"1").status, 200)
             old_member.launch(["sh", "-c", report[1].replace("--election-timeout=600-1000ms", "").replace("&& holdfast", f"&& exec '{PROGRAM}'")])

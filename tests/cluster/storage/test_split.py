@@ -1,4 +1,4 @@
-"""Old members that return after `recover` or `restore` do not form a second cluster, and copies stop nothing."""
+"""Old members that return after `recover` or `restore` do not form a second cluster, and copies fence nothing."""
 import os
 import re
 import shutil
@@ -7,10 +7,8 @@ import unittest
 from support import advice
 from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, Cluster, ask, main, wait_for
 from support.commands import backup, doctor_problems, output_of, run
-from support.members import Joiner, lead, settle, wait_members
+from support.members import Joiner, lead, settle, wait_fenced, wait_members
 from support.witness import wait_redundant
-
-STOPPED = 77
 
 
 def alarms(node):
@@ -46,12 +44,14 @@ def save(node):
 
 
 class Split(unittest.TestCase):
-    def expect_stop(self, *nodes):
+    def expect_fence(self, *nodes):
+        """Stops the nodes, as an operator would before pasting a command from their logs."""
         for node in nodes:
-            self.assertEqual(node.process.wait(40 * PATIENCE), STOPPED, node.name)
-            self.assertIn("stops and keeps its data", node.log().splitlines()[-1])
+            wait_fenced(node)
+            self.assertIn("this node is fenced", node.log())
+            self.assertEqual(node.stop(), 0)
 
-    def test_the_witness_remembers_the_recovery_and_the_stop_can_be_undone(self):
+    def test_the_witness_remembers_the_recovery_and_its_fence_can_be_ended(self):
         with Cluster(2, witness=True, environment=STABLE_LEADER) as cluster:
             (lost, survivor), witness = wait_redundant(cluster), cluster.witness
             survivor.stop()
@@ -60,11 +60,11 @@ class Split(unittest.TestCase):
             first = recover(survivor).split("\n\n")[0]
             self.assertIn("STOP ALL OTHER MEMBERS", first)
             self.assertEqual(set(re.findall(r"127[\d.:]+", first)), {lost.raft_addr, witness.raft_addr})
-            self.expect_stop(witness)
+            self.expect_fence(witness)
 
             survivor.stop() # so only the witness's disk knows
-            self.expect_stop(witness.start())
-            self.assertIn("this node has stopped", run("doctor", f"--data-dir={witness.data}").stdout)
+            self.expect_fence(witness.start())
+            self.assertIn("this node is fenced", run("doctor", f"--data-dir={witness.data}").stdout)
             wait_for("it answers", lost.start().status)
             self.assertEqual(lost.request("POST", "/locks/primary?ttl=1m&timeout=200ms").code(), "no_leader")
             self.assertEqual(run("resume", *lost.flags()).returncode, 2, "it is running")
@@ -75,14 +75,14 @@ class Split(unittest.TestCase):
             witness.start()
             self.assertEqual(ask(lost, "GET", "/kv/only").json()["value"], "here")
 
-    def test_members_that_have_stopped_join_by_the_command_in_their_logs(self):
+    def test_fenced_members_join_by_the_command_in_their_logs(self):
         with Cluster(3, environment=STABLE_LEADER) as cluster:
             survivor, *old = settle(cluster)
             file = save(survivor)
             for node in cluster.nodes:
                 node.kill()
             restore(survivor, file)
-            self.expect_stop(*[node.start() for node in old])
+            self.expect_fence(*[node.start() for node in old])
             for node in old:
                 node.launch(advice.shell(advice.logged(node)[-2]))
             wait_members(cluster, [node.name for node in cluster.nodes], 60)
@@ -110,7 +110,7 @@ class Split(unittest.TestCase):
             shutil.rmtree(founder.data)
             advice.start_with(founder, f"--join={elsewhere.raft_addr}")
             wait_for("it has joined", founder.status)
-            self.expect_stop(old.start())
+            self.expect_fence(old.start())
 
     def test_a_cluster_with_a_leader_survives_a_recovery_in_its_midst(self):
         with Cluster(3, environment=STABLE_LEADER) as cluster:
@@ -125,7 +125,7 @@ class Split(unittest.TestCase):
             cluster.nodes = nodes[:2]
             lead(cluster, other)
             self.assertEqual(ask(other, "PUT", "/kv/after", {"value": "an election"}).status, 200)
-            wait_for("both have recorded the drill", lambda: all("will never stop" in node.log() for node in cluster.nodes))
+            wait_for("both have recorded the drill", lambda: all("will never fence" in node.log() for node in cluster.nodes))
             for node in cluster.nodes: # one is alone until its election is long overdue
                 node.stop()
             other.start()
@@ -140,7 +140,7 @@ class Split(unittest.TestCase):
             self.assertEqual(len(ask(other, "GET", "/cluster/members").json()["members"]), 2)
             wait_for("the end is logged", lambda: "the other cluster no longer answers" in other.log().rpartition("at a voter's address")[2], 30)
 
-    def test_copies_and_older_clusters_stop_no_member_even_without_a_leader(self):
+    def test_copies_and_older_clusters_fence_no_member_even_without_a_leader(self):
         with Cluster(1, environment=STABLE_LEADER) as cluster:
             first = cluster.wait_ready()
             file = save(first)

@@ -82,3 +82,15 @@ def lead(cluster, node):
 def calls_back(node):
     """The raft addresses of the members that call this node back, each with the step at which its own dial fails."""
     return {link["raft_addr"]: link["step"] for link in (node.status() or {}).get("unreachable", []) if link["calls_back"]}
+
+
+def health_code(node):
+    """Why the node is not healthy, as /health says it; None if it is healthy or does not answer."""
+    try:
+        return node.request("GET", "/health?timeout=100ms").json().get("code")
+    except OSError:
+        return None
+
+
+def wait_fenced(node, seconds=40):
+    wait_for(f"{node.name} is fenced", lambda: health_code(node) == "fenced", seconds, 0.1)

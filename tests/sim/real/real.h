@@ -454,7 +454,7 @@ void real_split_begin(void);
 void real_split_play(struct real_world *w, void (*must_write)(struct real_world *));
 /* True: the second cluster runs at the packet's destination, and has refused the sender. */
 bool real_split_answers(struct real_world *w, const struct real_packet *packet);
-void real_split_stopped(struct real_node *m, const char *raft_addr);
+void real_split_fenced(struct real_node *m, const char *raft_addr);
 
 /* ---- real_versions.c */
 void real_versions_reset(void);

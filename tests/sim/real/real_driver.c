@@ -64,9 +64,9 @@ static void on_removed(void *arg, const char *why)
     m->refused = m->removed = true;
 }
 
-static void on_superseded(void *arg, const char *raft_addr)
+static void on_fenced(void *arg, const char *raft_addr)
 {
-    real_split_stopped(arg, raft_addr);
+    real_split_fenced(arg, raft_addr);
 }
 
 static void on_damaged(void *arg, enum err err)
@@ -343,7 +343,7 @@ static void create_node(struct real_world *w, struct real_node *m, void *arg)
     (void)w;
     struct node_host host = { .now_ms = now_ms, .now_us = now_us, .wall_ms = wall_ms, .wake = wake,
                               .refused = on_refused, .removed = on_removed, .damaged = on_damaged,
-                              .superseded = on_superseded, .arg = m };
+                              .fenced = on_fenced, .arg = m };
     startup->err = node_new(&startup->config, &host, m->log, m->state, m->snapshots, &m->network, &m->node,
                           startup->message);
 }

@@ -9,7 +9,8 @@
 
 #include <inttypes.h>
 
-enum scene { SCENE_LOST, SCENE_SUDDEN, SCENE_PARTITION, SCENE_IN_PLACE, SCENE_ELSEWHERE, SCENE_OLDER, SCENE_UNRELATED, SCENES };
+enum scene { SCENE_LOST, SCENE_SUDDEN, SCENE_PARTITION, SCENE_IN_PLACE, SCENE_ELSEWHERE, SCENE_OLDER, SCENE_UNRELATED, SCENES,
+             SCENE_LIE };
 
 #define FOUNDED_MS UINT64_C(1800000000000)
 
@@ -17,12 +18,12 @@ static struct second {
     struct network network;
     enum scene scene;
     uint32_t slot;
+    uint32_t deceived; /* SCENE_LIE: the member that is cut off from all but the second cluster */
     uint64_t now_ms;
     struct memory_disk *disk;
     struct node *node; /* NULL: down */
     struct member_view {
         bool abstains; /* it has met the second cluster, and had no leader since its start */
-        bool stopped;
         raft_term term;
         raft_id vote;
     } old[SIM_NODES_MAX];
@@ -194,16 +195,15 @@ bool real_split_answers(struct real_world *w, const struct real_packet *packet)
         return true;
     struct member_view *view = &second.old[packet->from];
     if (second.scene == SCENE_LOST && !view->abstains)
-        *view = (struct member_view){ true, view->stopped, sender->term, sender->vote };
+        *view = (struct member_view){ true, sender->term, sender->vote };
     real_refusal(w, packet->from, w->peers[second.slot].id, why);
     return true;
 }
 
-void real_split_stopped(struct real_node *m, const char *raft_addr)
+void real_split_fenced(struct real_node *m, const char *raft_addr)
 {
-    MUST(second.scene <= SCENE_PARTITION, "I28: n%u stops for a cluster at %s that has not replaced its own",
-         m->self + 1, raft_addr);
-    m->refused = second.old[m->self].stopped = true;
+    MUST(second.scene <= SCENE_PARTITION || (second.scene == SCENE_LIE && m->self == second.deceived),
+         "I28: n%u is fenced for a cluster at %s that has not replaced its own", m->self + 1, raft_addr);
 }
 
 static bool is_old_member(uint32_t members, uint32_t i)
@@ -291,16 +291,58 @@ static void play_sudden(struct real_world *w, uint64_t stop_us)
     memset(w->cut, 0, sizeof w->cut);
 }
 
-static void resume_all(struct real_world *w, uint32_t members)
+static bool is_fenced(const struct real_world *w, uint32_t i)
 {
+    return real_is_up(w, i) && w->node[i].node->is_fenced;
+}
+
+/* The second cluster is down.  The fences must outlast that, and a restart.  Then either the
+ * operator ends them, or the member that the second cluster had replaced returns. */
+static void end_fences(struct real_world *w, uint32_t members, uint64_t stop_us)
+{
+    pass(w, stop_us);
     for (uint32_t i = 0; i < w->options.n; i++) {
         if (!is_old_member(members, i))
             continue;
-        MUST(second.old[i].stopped && !real_is_up(w, i), "I28: n%u does not stop for the second cluster", i + 1);
+        MUST(is_fenced(w, i), "I28: n%u is not fenced for the second cluster", i + 1);
+        real_crash(w, i, 0, 0);
         real_restart(w, i);
-        MUST(!real_is_up(w, i), "I28: n%u forgets that it has stopped", i + 1);
-        memory_meta_put(w->node[i].disk, &(struct meta_put){ .key = SUPERSEDED_ROW });
+        MUST(is_fenced(w, i), "I28: n%u forgets that it is fenced", i + 1);
     }
+    if (sim_below(&w->random, 2) == 0) {
+        real_restart(w, second.slot);
+        pass(w, stop_us);
+        for (uint32_t i = 0; i < w->options.n; i++)
+            MUST(!is_fenced(w, i), "I28: n%u stays fenced although the replaced member is back", i + 1);
+        return;
+    }
+    crash_all(w);
+    for (uint32_t i = 0; i < w->options.n; i++)
+        if (is_old_member(members, i))
+            memory_meta_put(w->node[i].disk, &(struct meta_put){ .key = SUPERSEDED_ROW });
+}
+
+/* One voter hears only the second cluster for a while, and is fenced.  The others are a majority
+ * without it, so it must return by itself when it hears them again. */
+static void play_lie(struct real_world *w, uint32_t members, uint64_t stop_us)
+{
+    uint32_t deceived;
+    do
+        deceived = sim_below(&w->random, w->options.n);
+    while (!is_old_member(members, deceived) || (int)deceived == real_leader(w) ||
+           !configs_is_voter(w->node[deceived].node, w->peers[deceived].id));
+    second.deceived = deceived;
+    for (uint32_t i = 0; i < w->options.n; i++) {
+        w->cut[i][second.slot] = i != deceived;
+        w->cut[i][deceived] = w->cut[deceived][i] = i != second.slot && i != deceived;
+    }
+    pass(w, 2 * stop_us);
+    MUST(is_fenced(w, deceived), "I28: n%u is not fenced for the second cluster", deceived + 1);
+    for (uint32_t i = 0; i < w->options.n; i++)
+        w->cut[i][deceived] = w->cut[deceived][i] = false;
+    pass(w, 2 * stop_us);
+    MUST(!is_fenced(w, deceived), "I28: n%u stays fenced although a majority serves", deceived + 1);
+    memset(w->cut, 0, sizeof w->cut);
 }
 
 /* A follower is recovered by mistake.  The others serve through an election and a restart. */
@@ -371,9 +413,12 @@ void real_split_play(struct real_world *w, void (*must_write)(struct real_world 
     while ((int)second.slot == leader || real_is_witness(w, second.slot) ||
            !configs_is_voter(w->node[leader].node, w->peers[second.slot].id));
     second.scene = (enum scene)sim_below(&w->random, sim_below(&w->random, 2) == 0 ? SCENE_ELSEWHERE : SCENES);
-    bool has_right_clock = second.scene != SCENE_PARTITION && sim_below(&w->random, 2) == 0;
+    if (configs_voters(configs_current(w->node[leader].node)) >= 5 && sim_below(&w->random, 2) == 0)
+        second.scene = SCENE_LIE;
+    bool has_right_clock = second.scene != SCENE_PARTITION && second.scene != SCENE_LIE && sim_below(&w->random, 2) == 0;
     struct lineage old = identity_lineage(&w->node[leader].identity);
-    bool restarts = second.scene == SCENE_LOST || second.scene > SCENE_IN_PLACE;
+    bool is_ignored = second.scene > SCENE_IN_PLACE && second.scene != SCENE_LIE;
+    bool restarts = second.scene == SCENE_LOST || is_ignored;
     if (second.scene == SCENE_OLDER || (restarts && sim_below(&w->random, 2) == 0))
         old = (struct lineage){ 4711, 1000 }; /* from its next start, it is itself a recovered one */
     for (uint32_t i = 0; i < o->n; i++) {
@@ -395,12 +440,14 @@ void real_split_play(struct real_world *w, void (*must_write)(struct real_world 
         play_partition(w, stop_us);
     else if (second.scene == SCENE_IN_PLACE)
         play_in_place(w, members, stop_us, must_write);
-    if (second.scene > SCENE_IN_PLACE || (second.scene == SCENE_IN_PLACE && has_right_clock))
+    else if (second.scene == SCENE_LIE)
+        play_lie(w, members, stop_us);
+    if (is_ignored || (second.scene == SCENE_IN_PLACE && has_right_clock))
         play_ignored(w, members, stop_us);
     w->coverage[second.scene <= SCENE_PARTITION ? REAL_SUPERSEDED : REAL_DRILLS]++;
     stop_second();
     if (second.scene <= SCENE_PARTITION)
-        resume_all(w, members);
+        end_fences(w, members, stop_us);
     restart_all(w, members);
     must_write(w);
 }

@@ -1,0 +1,118 @@
+/* refusals.c - decides whether to believe a peer's refusal.  refusals.h has the rules. */
+#include "refusals.h"
+
+#include "../peers.h"
+#include "configs.h"
+
+bool refusals_is_lone_founder(const struct node *node)
+{
+    const struct identity *own = &node->config.identity;
+    return configs_current(node)->members.n == 1 && own->cluster == cluster_id_of(&own->id, 1);
+}
+
+bool refusals_is_fresh_cluster_id(const struct node *node, uint64_t cluster)
+{
+    raft_id ids[MEMBERS_MAX];
+    for (uint32_t i = 0; i < node->config.n_members; i++)
+        ids[i] = node->config.members[i].id;
+    return node->config.n_members > 0 && cluster == cluster_id_of(ids, node->config.n_members);
+}
+
+/* Until a founder has caught up, its log may hold writes that its state does not show yet. */
+static bool has_no_data(const struct node *node)
+{
+    if (configs_bootstrapping(node))
+        return refusals_is_fresh_cluster_id(node, node->config.identity.cluster);
+    return refusals_is_lone_founder(node) && !node_is_catching_up(node) &&
+           statemachine_revision(node->sm) == 1 && !statemachine_has_identities(node->sm);
+}
+
+static bool refuses(const struct node *node, const struct peer *peer)
+{
+    return peer != NULL && peer->refused_ms != 0 &&
+           node_now(node) < peer->refused_ms + REFUSAL_VALID_MS;
+}
+
+/* During a change, the new voters count: a leaving node's log may end with the joint entry.  A node
+ * that is repairing its state has no configuration, and counts the members that it remembers. */
+static bool counts_as_voter(const struct node *node, const struct peer *peer)
+{
+    const struct configuration *current = configs_current(node);
+    int slot = configuration_slot(current, peer->id);
+    return node->stateless ? peer->member : slot >= 0 && current->members.at[slot].voter;
+}
+
+/* A leader that still accepts this node has the newest configuration, and overrides the others. */
+static bool is_refused_by_majority(const struct node *node)
+{
+    const struct configuration *current = configs_current(node);
+    int self = configuration_slot(current, node->config.identity.id);
+    uint32_t voters = node->stateless || (self >= 0 && current->members.at[self].voter);
+    uint32_t refusing = 0;
+    for (const struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++) {
+        if (!counts_as_voter(node, peer))
+            continue;
+        voters++;
+        refusing += refuses(node, peer);
+    }
+    bool has_accepting_leader = node->leader != 0 && !refuses(node, peers_find(node, node->leader));
+    return refusing > voters / 2 && !has_accepting_leader;
+}
+
+static void dispute(struct node *node, const struct peer *peer, const char *why)
+{
+    if (!node->is_disputed)
+        log_error("another cluster lists this node with another data directory; this node keeps "
+                  "its data, and serves no clients while that lasts",
+                  "raft_addr=%s why=\"%s\" see=\"holdfast doctor\"", peer->raft_addr, why);
+    node->is_disputed = true;
+    node_wake(node);
+}
+
+static bool begins_with(const char *why, const char *word)
+{
+    return slice_has_prefix(slice_text(why), slice_text(word));
+}
+
+enum refusal_outcome refusals_take(struct node *node, raft_id by, const char **why)
+{
+    static const char removed_prefix[] = REFUSAL_REMOVED ": ";
+    struct peer *peer = peers_find(node, by);
+    bool is_founder = refusals_is_lone_founder(node), is_empty = has_no_data(node);
+    bool says_removed = begins_with(*why, removed_prefix);
+    /* After `recover` or `restore`, the old cluster lists a node that is not wrong. */
+    bool says_replaced = begins_with(*why, REFUSAL_REPLACED) ||
+                         ((is_founder || is_empty) && begins_with(*why, REFUSAL_KNOWN));
+    if (peer == NULL || !(says_removed || says_replaced))
+        return REFUSAL_IGNORED;
+    peer->refused_ms = node_now(node);
+    if (is_empty || is_refused_by_majority(node)) {
+        *why += says_removed ? strlen(removed_prefix) : 0;
+        return says_removed ? REFUSAL_PROVES_REMOVAL : REFUSAL_PROVES_REPLACEMENT;
+    }
+    if (!is_founder)
+        return REFUSAL_IGNORED;
+    dispute(node, peer, *why);
+    return REFUSAL_DISPUTES;
+}
+
+/* This needs no timer: the health report wakes the loop every second. */
+void refusals_run(struct node *node)
+{
+    bool is_refused = false;
+    if (!node->is_disputed)
+        return;
+    for (struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++) {
+        if (!refuses(node, peer))
+            continue;
+        is_refused = true;
+        if (node->now_ms >= peer->greeted_ms + REPORT_MS) {
+            peer->greeted_ms = node->now_ms;
+            peers_greet(node, peer->id);
+        }
+    }
+    if (is_refused)
+        return;
+    node->is_disputed = false;
+    log_info("no other cluster lists this node any more; it serves clients again", "");
+}
