@@ -12,6 +12,7 @@
 struct directory_scan {
     bool exists, lock, log, state;      /* the last two: with a data file in it */
     bool creating, old_state, incoming; /* temporary files and directories */
+    bool restoring;                     /* RESTORING_FILE */
     bool entries_set_aside;             /* see struct set_aside */
     char other[256];                    /* one unexpected file name, or "" */
     bool running;                       /* a process holds the lock */

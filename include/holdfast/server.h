@@ -35,6 +35,10 @@ void server_stored_members(const char *path, char out[PEER_LIST_MAX]);
 char *server_aside_command(const char *path);
 /* The same for a directory on another machine, which cannot be examined from here. */
 char *server_remote_aside_command(const char *path);
+/* Like server_aside_command, but the new node may also create an empty cluster: the data gets a
+ * name that ends in RETIRED_SUFFIX, which the search for former data skips. */
+#define RETIRED_SUFFIX ".retired"
+char *server_retire_command(const char *path);
 /* `holdfast TOOL`, with the flags that name the directory. */
 char *server_tool_command(const char *tool, const char *path);
 

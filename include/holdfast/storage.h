@@ -494,10 +494,29 @@ struct adoption {
     uint64_t state_map_bytes; /* as in struct storage_options */
 };
 
+/* Empty files that mark a directory whose node is not complete yet, and is meant to get data from a
+ * backup or from a running cluster.  They survive a crash, so that the next start does not create
+ * an empty cluster there instead.  They are removed once the directory holds a node. */
+#define RESTORING_FILE "RESTORING"
+#define JOINING_FILE "JOINING"
+
+/* What data_directory_announce_restore has changed. */
+struct restore_announcement {
+    bool has_made_marker;
+    unsigned directories_made; /* the last parts of the path */
+};
+/* Creates `path` with RESTORING_FILE, before the long verification of a backup.  From then on this
+ * process acts as the directory's owner.  ERR_FOREIGN: `path` holds a node already. */
+MUST_CHECK enum err
+data_directory_announce_restore(const char *path, struct restore_announcement *out, char *message);
+/* Undoes the announcement if the backup is refused.  An earlier restore's marker stays. */
+void data_directory_withdraw_restore(const char *path, const struct restore_announcement *made);
+
 /* Atomically creates the data directory `path` from `file`.  The log starts after the snapshot's
  * index, with its term.  `identity` is as for a new node; its incarnation is generated.  The state
  * moves to identity's cluster: the file's members no longer apply, and later opens take the cluster
- * id from the directory.  ERR_FOREIGN: `path` holds a node already. */
+ * id from the directory.  ERR_FOREIGN: `path` holds a node already.  After any other failure, and
+ * after a crash, RESTORING_FILE remains. */
 MUST_CHECK enum err data_directory_restore(const char *path, struct identity *identity,
                                            const struct snapshot_file *file,
                                            const struct adoption *adopt, char *message);

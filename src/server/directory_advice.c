@@ -41,7 +41,16 @@ void server_aside_path(const char *path, char out[ASIDE_PATH_MAX])
         snprintf(out, ASIDE_PATH_MAX, "%s.old%u", path, n);
 }
 
-char *server_aside_command(const char *path)
+static void retired_path(const char *path, char out[ASIDE_PATH_MAX])
+{
+    snprintf(out, ASIDE_PATH_MAX, "%s" RETIRED_SUFFIX, path);
+    for (unsigned n = 2; access(out, F_OK) == 0; n++)
+        snprintf(out, ASIDE_PATH_MAX, "%s.%u" RETIRED_SUFFIX, path, n);
+}
+
+/* `choose_target` finds an unused name for the data. */
+static char *move_command(const char *path,
+                          void (*choose_target)(const char *path, char out[ASIDE_PATH_MAX]))
 {
     static const char *const parts[] = { "log", "state", "state.old", "snapshot.incoming" };
     char inner[DATA_PATH_MAX], aside[ASIDE_PATH_MAX], *text;
@@ -49,12 +58,12 @@ char *server_aside_command(const char *path)
     FILE *out = open_memstream(&text, &size);
     require_memory(out != NULL);
     if (server_is_movable(path)) {
-        server_aside_path(path, aside);
+        choose_target(path, aside);
         fputs("mv -T", out);
         server_print_word(out, path);
     } else {
         snprintf(inner, sizeof inner, "%s/node", path);
-        server_aside_path(inner, aside);
+        choose_target(inner, aside);
         fputs("mkdir", out);
         server_print_word(out, aside);
         fputs(" && mv", out);
@@ -67,6 +76,16 @@ char *server_aside_command(const char *path)
     server_print_word(out, aside);
     fclose(out);
     return text;
+}
+
+char *server_aside_command(const char *path)
+{
+    return move_command(path, server_aside_path);
+}
+
+char *server_retire_command(const char *path)
+{
+    return move_command(path, retired_path);
 }
 
 /* The time in the target's name keeps it apart from the directories of earlier moves. */

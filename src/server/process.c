@@ -1,6 +1,7 @@
 /* process.c - `holdfast server`: opens a node's modules, runs it until a signal, and closes them in
  * reverse order. */
 #include "process.h"
+#include "bootstrap/former_data.h"
 #include "bootstrap/survivor_notice.h"
 #include "stand_in.h"
 #include "supervisor.h"
@@ -521,6 +522,22 @@ static int find_cluster(struct process *process)
     return status;
 }
 
+/* A witness and a node in memory have no data that they could have lost. */
+static int check_former_data(struct process *process)
+{
+    const struct options *options = &process->options;
+    char why[WHY_MAX];
+    if (!process->is_founder || options->witness || options->storage != STORAGE_LMDB)
+        return EXIT_STATUS_OK;
+    enum err err = former_data_check(options, &process->config, why);
+    if (err == OK)
+        return EXIT_STATUS_OK;
+    if (err == ERR_LOCKED)
+        return postpone_start(why);
+    server_advise_joining(process);
+    return refuse_start(why);
+}
+
 static int open_all(struct process *process)
 {
     if (!budget_descriptors(process))
@@ -538,9 +555,10 @@ static int open_all(struct process *process)
     enum err err = server_check_addresses(process, why);
     if (err != OK)
         return err == ERR_IO ? refuse_start(why) : postpone_start(why);
-    static int (*const steps[])(struct process *) = { find_cluster,      open_stores, check_address,
-                                                      open_transport,    open_node,   check_removed,
-                                                      check_protections, open_gate,   open_server };
+    static int (*const steps[])(struct process *) = { find_cluster,  check_former_data, open_stores,
+                                                      check_address, open_transport,    open_node,
+                                                      check_removed, check_protections, open_gate,
+                                                      open_server };
     int status = EXIT_STATUS_OK;
     for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++)
         if (status == EXIT_STATUS_OK && !process->stopped_early)

@@ -8,7 +8,7 @@
 #include <holdfast/descriptors.h>
 #include <holdfast/server.h>
 
-enum { DATA_PATH_MAX = OPTION_PATH_MAX + NODE_NAME_MAX + 2, ASIDE_PATH_MAX = DATA_PATH_MAX + 16 };
+enum { DATA_PATH_MAX = OPTION_PATH_MAX + NODE_NAME_MAX + 2, ASIDE_PATH_MAX = DATA_PATH_MAX + 32 };
 
 struct process {
     int argc;
@@ -40,15 +40,16 @@ struct process {
     bool client_expiry_is_logged, peer_expiry_is_logged; /* and that warning still applies */
 
     struct event *sigterm, *sigint, *sighup;
-    struct event *stop_timer;               /* polls for the end of an orderly stop */
-    uint64_t stop_deadline_ms;              /* 0: not stopping */
-    struct op handover;                     /* of leadership, before the stop */
-    uint64_t handover_deadline_ms;          /* 0: none is awaited */
-    bool has_run_here;                      /* it has a directory for this raft address */
-    bool must_discover;                     /* no directory yet: the others are to be found */
-    bool stopped_early;                     /* by a signal, before there was a cluster */
-    bool must_join;                         /* no directory yet: a member is to be asked */
-    bool must_ask_id;                       /* no directory yet: a witness asks its peers */
+    struct event *stop_timer;      /* polls for the end of an orderly stop */
+    uint64_t stop_deadline_ms;     /* 0: not stopping */
+    struct op handover;            /* of leadership, before the stop */
+    uint64_t handover_deadline_ms; /* 0: none is awaited */
+    bool has_run_here;             /* it has a directory for this raft address */
+    bool must_discover;            /* no directory yet: the others are to be found */
+    bool stopped_early;            /* by a signal, before there was a cluster */
+    bool must_join;                /* no directory yet: a member is to be asked */
+    bool is_founder;               /* no directory yet: it is a first member of a new cluster */
+    bool must_ask_id;              /* no directory yet: a witness asks its peers */
     char stored_raft_addr[ADDRESS_MAX + 1]; /* as stored in the directory */
     bool may_move;        /* from there: with join or discover, not by a mistyped address */
     unsigned idle_checks; /* how often in a row there was nothing left to do */
@@ -111,6 +112,9 @@ void server_advise_on_fence(const struct process *process, const char *raft_addr
 char *server_rejoin_command(const struct process *process, const char *join, const char *replace);
 /* Logs the commands that bring back a node whose files are damaged. */
 void server_advise_on_damage(const struct process *process);
+/* For a node without a data directory: logs the command that replaces its former self in the
+ * cluster of its --peers. */
+void server_advise_joining(const struct process *process);
 /* Logs the command that starts a new cluster without its missing members: the node at `first`
  * begins alone, and the others join it. */
 void server_advise_on_first_start(const struct process *process, const char *first, bool restored);

@@ -97,6 +97,17 @@ void server_advise_on_damage(const struct process *process)
                 server_tool_command("recover", process->path));
 }
 
+void server_advise_joining(const struct process *process)
+{
+    char others[PEER_LIST_MAX];
+    if (process->options.peers.n == 0 || process->must_discover)
+        return; /* no other node is known, or those that were discovered are empty too */
+    list_others(process, others);
+    log_command("if this node was a member, and the others have a leader, run this to fetch the "
+                "data from them",
+                start_command(process, NULL, "join", others, process->options.id));
+}
+
 void server_advise_on_first_start(const struct process *process, const char *first, bool restored)
 {
     char recover[64], *before = NULL;

@@ -14,11 +14,11 @@
 
 /* ---- directories */
 
-/* A Holdfast directory, even if damaged: it has the lock file or an environment.  If it may
- * not be searched, its name is copied to `denied`. */
+/* A Holdfast directory, even if damaged: it has the lock file, an unfinished restore or an
+ * environment.  If it may not be searched, its name is copied to `denied`. */
 static bool is_node(const char *path, char denied[OPTION_PATH_MAX])
 {
-    static const char *const signs[] = { "LOCK", "log/data.mdb", "state/data.mdb" };
+    static const char *const signs[] = { "LOCK", RESTORING_FILE, "log/data.mdb", "state/data.mdb" };
     for (size_t i = 0; i < sizeof signs / sizeof signs[0]; i++) {
         char file[OPTION_PATH_MAX + 64];
         snprintf(file, sizeof file, "%s/%s", path, signs[i]);

@@ -127,14 +127,16 @@ static void advise_export(const char *path, const char *name)
     struct directory_scan scan;
     if (directory_scan(path, &scan, message) != OK || !scan.state)
         return;
+    char *retire = server_retire_command(path);
     char *export = server_tool_command("inspect state --export", path);
     fprintf(stderr,
             "To save the keys that are still sound, first run `(umask 077; set -C; %s >./%s.keys)`."
-            "\nThen move the directory as above, start the node, and run "
+            "\nThen run `%s`, start the node, and run "
             "`holdfast import --partial ./%s.keys && mv ./%s.keys ./%s.imported`.\n"
             "That saves no users, roles or tokens, and no writes that were only in the log.\n",
-            export, name, name, name, name);
+            export, name, retire, name, name, name);
     free(export);
+    free(retire);
 }
 
 static int fail(enum err err, const char *path, const char *name, const char *message)

@@ -7,6 +7,7 @@
 
 #include <holdfast/backup_file.h>
 #include <holdfast/clock.h>
+#include <holdfast/file_user.h>
 #include <holdfast/server.h>
 #include <holdfast/text.h>
 #include <holdfast/tools.h>
@@ -123,14 +124,19 @@ static void print_restored(const struct backup_file *backup, const struct restor
          "again.");
 }
 
-static int make(const struct options *options, struct node_config *config,
+static int refuse_directory(enum err err, const char *message)
+{
+    return command_fail(err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_USAGE, "%s",
+                        message);
+}
+
+static int make(const char *path, const struct options *options, struct node_config *config,
                 const struct backup_file *backup, struct restore *restore)
 {
-    char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2], message[STORAGE_MESSAGE_MAX];
+    char message[STORAGE_MESSAGE_MAX];
     const struct adoption adopt = { edit_state, restore,
                                     .state_map_bytes = options->state_map_bytes };
     struct identity *identity = &config->identity;
-    server_data_path(options, path, sizeof path);
     identity->lineage = lineage_next((struct lineage){ .origin = backup->origin },
                                      backup->latest.time_ms, clock_wall_ms());
     /* A single node need not agree with others, so it can differ from its earlier restores. */
@@ -140,8 +146,7 @@ static int make(const struct options *options, struct node_config *config,
     enum err err = data_directory_restore(path, identity, &backup->file, &adopt, message);
     statemachine_free(restore->sm);
     if (err != OK)
-        return command_fail(err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_USAGE, "%s",
-                            message);
+        return refuse_directory(err, message);
     print_restored(backup, restore, config, path);
     char why[WHY_MAX];
     if (!server_check_protections(options, backup->sm, why))
@@ -173,18 +178,10 @@ static bool is_age(const char *at)
     return at != NULL && when_parse(slice_text(at), &when, why) && when.kind == WHEN_AGE;
 }
 
-static int run(struct options *options, const struct new_cluster_flags *flags, const char *file,
-               struct backup_file *backup)
+/* Verifies the backup, and chooses the point to restore. */
+static int open_backup(const char *file, const struct new_cluster_flags *flags, uint32_t n_members,
+                       struct backup_file *backup, struct restore_point *point)
 {
-    static struct node_config config;
-    struct restore restore = { .point.min_revision = flags->min_revision };
-    struct restore_point *point = &restore.point;
-    char why[WHY_MAX];
-    int status = check_options(options);
-    if (status != EXIT_STATUS_OK)
-        return status;
-    if (!server_first_members(options, &config, why))
-        return usage_error("%s", why);
     enum err err = backup_file_open(file, backup);
     if (err == OK)
         err = backup_file_revision(backup, flags->at, &point->revision);
@@ -194,14 +191,39 @@ static int run(struct options *options, const struct new_cluster_flags *flags, c
         fprintf(stderr,
                 "holdfast: there is no %s.sha256; verifying only the checksums inside the file\n",
                 file);
-    if (config.n_members > 1 && is_age(flags->at))
+    if (n_members > 1 && is_age(flags->at))
         return usage_error("--at=%s would mean another revision on each node; give all of them "
                            "--at=%" PRIu64,
                            flags->at, point->revision);
     point->latest = backup->latest;
-    if (!new_cluster_check_jump(point->latest, point->min_revision))
-        return EXIT_STATUS_USAGE;
-    return make(options, &config, backup, &restore);
+    return new_cluster_check_jump(point->latest, point->min_revision) ? EXIT_STATUS_OK
+                                                                      : EXIT_STATUS_USAGE;
+}
+
+static int run(struct options *options, const struct new_cluster_flags *flags, const char *file,
+               struct backup_file *backup)
+{
+    static struct node_config config;
+    struct restore restore = { .point.min_revision = flags->min_revision };
+    struct restore_announcement announcement;
+    char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2], why[WHY_MAX], message[STORAGE_MESSAGE_MAX];
+    int status = check_options(options);
+    if (status != EXIT_STATUS_OK)
+        return status;
+    if (!server_first_members(options, &config, why))
+        return usage_error("%s", why);
+    /* Verifying can take minutes.  If that is interrupted, the node must not start empty either. */
+    server_data_path(options, path, sizeof path);
+    enum err err = data_directory_announce_restore(path, &announcement, message);
+    if (err != OK)
+        return refuse_directory(err, message);
+    file_user_suspend(); /* root may restore a file that the directory's owner cannot read */
+    status = open_backup(file, flags, config.n_members, backup, &restore.point);
+    file_user_resume();
+    if (status == EXIT_STATUS_OK)
+        return make(path, options, &config, backup, &restore);
+    data_directory_withdraw_restore(path, &announcement);
+    return status;
 }
 
 int restore_command(int argc, char **argv)

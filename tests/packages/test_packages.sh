@@ -128,7 +128,7 @@ systemctl stop holdfast@b
 END
     # The guide's command that moves the data away.
     booted sh -c "$(sed -n '/^    sudo systemctl stop/s/sudo //gp' "$top/docs/INSTALL.md")"
-    booted test -d /var/lib/holdfast/node1.alone || fail "docs/INSTALL.md does not move the data away"
+    booted test -d /var/lib/holdfast/node1.retired || fail "docs/INSTALL.md does not move the data away"
     retry "the service does not start afresh" booted holdfast put greeting again
     stop
 }

@@ -94,17 +94,27 @@ static void verify_restored(void)
     harness_close(&h);
 }
 
+static bool has_restored(const char *name)
+{
+    char path[256];
+    snprintf(path, sizeof path, "%s/%s", restored, name);
+    return access(path, F_OK) == 0;
+}
+
 START_TEST(a_killed_restore_leaves_a_complete_node_or_nothing)
 {
     unsigned step = 1, whole = 0;
     set_up();
     for (bool survived = false; !survived; step++) {
         survived = crash_once(run_restore, step, _i > 0);
+        ck_assert_msg(has_restored("log") || has_restored(RESTORING_FILE) || !has_restored("LOCK"),
+                      "step %u: nothing shows that a restore is unfinished", step);
         struct identity identity = new_cluster_identity();
         enum err err = restore_file(restored, &identity, file, message);
         ck_assert_msg(err == OK || err == ERR_FOREIGN, "step %u: %s", step, message);
         whole += err == ERR_FOREIGN;
         verify_restored();
+        ck_assert(!has_restored(RESTORING_FILE));
         remove_tree(restored);
     }
     ck_assert_uint_gt(step, 20);

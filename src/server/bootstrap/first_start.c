@@ -224,6 +224,7 @@ bool server_bootstrap(struct process *process, char *why)
         return reject(why,
                       "a witness has no data, and cannot be a cluster by itself: name the nodes "
                       "with data in --peers, or in --join if their cluster is running");
+    process->is_founder = true;
     process->must_ask_id = process->options.witness && !process->must_discover;
     memcpy(process->stored_raft_addr, process->options.raft_addr, sizeof process->stored_raft_addr);
     return server_first_members(&process->options, &process->config, why);

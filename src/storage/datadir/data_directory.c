@@ -102,7 +102,7 @@ static int list_contents(const char *path, struct contents *out)
             out->incoming = true;
         if (directory_uses_name(name))
             snprintf(out->used, sizeof out->used, "%s", name);
-        else if (strcmp(name, ".") != 0 && strcmp(name, "..") != 0 &&
+        else if (strcmp(name, ".") != 0 && strcmp(name, "..") != 0 && !marker_is_name(name) &&
                  strcmp(name, "lost+found") != 0) /* the root of a file system has one */
             snprintf(out->other, sizeof out->other, "%s", name);
     }
@@ -181,8 +181,12 @@ static enum err recover_or_create(struct data_directory *dir, struct identity *i
     if (found.log)
         return recover(dir, identity, found.state, check, message);
     warn_of_other_files(path, &found);
-    if (!identity->incarnation_chosen)
+    if (identity->incarnation_chosen) /* for the request to join, which a cluster has accepted */
+        err = marker_create(path, JOINING_FILE, message);
+    else
         random_bytes(identity->incarnation, INCARNATION_SIZE);
+    if (err != OK)
+        return err;
     identity->incarnation_chosen = false; /* an incarnation is never reused */
     dir->created = true;
     return create_environments(path, &(struct creation){ .identity = identity }, message);
@@ -248,6 +252,7 @@ enum err data_directory_open(const char *path, struct identity *identity, enum s
         data_directory_close(dir);
         return err;
     }
+    marker_remove_all(path);
     dir->identity = *identity;
     *out = dir;
     return OK;
@@ -280,38 +285,87 @@ enum err data_directory_clear_unused(const char *path, char *message)
 
 /* ---- from a snapshot */
 
+static enum err refuse_occupied(const char *path, char *message)
+{
+    struct identity other;
+    if (data_directory_identity(path, &other, message) == ERR_FOREIGN)
+        return ERR_FOREIGN; /* the message names its format */
+    return storage_fail(message, ERR_FOREIGN,
+                        "the directory %.300s already holds a node; choose another --data-dir, or "
+                        "move that one away",
+                        path);
+}
+
+static unsigned count_missing_directories(const char *path)
+{
+    char copy[ENV_PATH_MAX];
+    unsigned n = 0;
+    snprintf(copy, sizeof copy, "%s", path);
+    for (char *at = copy; strcmp(at, ".") != 0 && !files_exist(at, ".") && errno == ENOENT;
+         at = dirname(at))
+        n++;
+    return n;
+}
+
+/* Takes no lock, so that it can be undone without a trace.  data_directory_restore checks the
+ * contents again under the lock. */
+enum err data_directory_announce_restore(const char *path, struct restore_announcement *out,
+                                         char *message)
+{
+    struct contents found;
+    enum err err = data_directory_act_as_owner(path, message);
+    *out = (struct restore_announcement){ .directories_made = count_missing_directories(path) };
+    if (err == OK)
+        err = ensure_directory(path, &found, message);
+    if (err == OK && found.log)
+        err = refuse_occupied(path, message);
+    if (err == OK) {
+        out->has_made_marker = !files_exist(path, RESTORING_FILE);
+        err = marker_create(path, RESTORING_FILE, message);
+    }
+    if (err != OK)
+        data_directory_withdraw_restore(path, out);
+    return err;
+}
+
+void data_directory_withdraw_restore(const char *path, const struct restore_announcement *made)
+{
+    char copy[ENV_PATH_MAX], *at = copy;
+    int code = 0;
+    if (made->has_made_marker)
+        files_remove(&code, path, RESTORING_FILE);
+    snprintf(copy, sizeof copy, "%s", path);
+    for (unsigned i = 0; i < made->directories_made && rmdir(at) == 0; i++)
+        at = dirname(at);
+}
+
 static enum err create_from_snapshot(const char *path, struct identity *identity,
                                      struct creation *creation, char *message)
 {
     struct contents found;
     enum err err = read_contents(path, &found, message);
     if (err == OK && found.log)
-        err = storage_fail(message, ERR_FOREIGN,
-                           "the directory %.300s already holds a node; choose another "
-                           "--data-dir, or move that one away",
-                           path);
+        err = refuse_occupied(path, message);
     if (err == OK && found.creating)
         err = create_clean_up(path, false, message);
     if (err != OK)
         return err;
     warn_of_other_files(path, &found);
     random_bytes(identity->incarnation, INCARNATION_SIZE);
-    return create_environments(path, creation, message);
+    err = create_environments(path, creation, message);
+    if (err == OK)
+        marker_remove_all(path);
+    return err;
 }
 
 enum err data_directory_restore(const char *path, struct identity *identity,
                                 const struct snapshot_file *file, const struct adoption *adopt,
                                 char *message)
 {
-    struct contents found;
+    struct restore_announcement announcement;
     struct creation creation = { identity, file, file->info, .adopt = adopt };
-    struct identity other;
     int fd = -1;
-    enum err err = data_directory_act_as_owner(path, message);
-    if (err == OK)
-        err = ensure_directory(path, &found, message);
-    if (err == OK && found.log && data_directory_identity(path, &other, message) == ERR_FOREIGN)
-        err = ERR_FOREIGN; /* another format: not even its lock is touched */
+    enum err err = data_directory_announce_restore(path, &announcement, message);
     if (err == OK)
         err = directory_protect(path, message);
     if (err == OK)

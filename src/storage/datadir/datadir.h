@@ -39,6 +39,15 @@ MUST_CHECK enum err create_clean_up(const char *path, bool committed, char *mess
 /* Reverses create_environments.  A crash leaves what looks like an interrupted creation. */
 MUST_CHECK enum err create_undo(const char *path, char *message);
 
+/* ---- markers.c: RESTORING_FILE and JOINING_FILE (storage.h) */
+
+/* A marker may exist without the file LOCK, so directory_uses_name does not include them. */
+bool marker_is_name(const char *name);
+/* Durable on return.  The marker may exist already. */
+MUST_CHECK enum err marker_create(const char *path, const char *name, char *message);
+/* Once `path` holds a node.  A marker next to a node is ignored, so a failure does not matter. */
+void marker_remove_all(const char *path);
+
 /* ---- directory_access.c: the owner and the permissions of a data directory */
 
 /* Whether Holdfast uses this name at the top of a data directory. */

@@ -26,6 +26,8 @@ static void classify_entry(struct directory_scan *out, const char *path, const c
         out->state = files_has_environment(path, name);
     else if (strcmp(name, CREATING_DIRECTORY) == 0)
         out->creating = true;
+    else if (strcmp(name, RESTORING_FILE) == 0)
+        out->restoring = true;
     else if (strcmp(name, OLD_STATE_DIRECTORY) == 0)
         out->old_state = true;
     else if (strcmp(name, INCOMING_DIRECTORY) == 0)
@@ -33,7 +35,7 @@ static void classify_entry(struct directory_scan *out, const char *path, const c
     else if (strcmp(name, SET_ASIDE_ENTRIES_DIRECTORY) == 0)
         out->entries_set_aside = true;
     else if (strcmp(name, ".") != 0 && strcmp(name, "..") != 0 && strcmp(name, "lost+found") != 0 &&
-             !directory_uses_name(name))
+             !directory_uses_name(name) && !marker_is_name(name))
         snprintf(out->other, sizeof out->other, "%s", name);
 }
 

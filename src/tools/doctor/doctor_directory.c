@@ -254,6 +254,11 @@ int doctor_offline(struct report *report, const char *path)
         problem(report, "version", "", "nothing was checked, because %s", message);
         return report_end(report);
     }
+    if (check.directory.restoring && !check.directory.log) {
+        problem(report, "directory", "wait for it, or run holdfast restore again",
+                "a restore into %s has not finished", check.path);
+        return report_end(report);
+    }
     prepare_advice(&check);
     check_layout(&check);
     if (!check.is_witness) /* its files do not grow */

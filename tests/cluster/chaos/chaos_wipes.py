@@ -15,7 +15,8 @@ from chaos_members import VOTING, Change
 from support.chaos_cluster import shuffled, some_of
 from support.cluster import PATIENCE, wait_for
 
-COMMAND = re.compile(r'(mv [^"\n]* && )holdfast server ([^"\n]*)')
+# There is nothing to move if the node has refused to create a directory next to former data.
+COMMAND = re.compile(r'(mv [^"\n]* && |(?<=fetch the data from them command="))holdfast server ([^"\n]*)')
 REPLACE = re.compile("--replace=[0-9a-f]{16}")
 
 

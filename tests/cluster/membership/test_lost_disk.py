@@ -154,6 +154,7 @@ class LostDisk(unittest.TestCase):
         """Wipes the node's disk, and restarts it with its original flags."""
         node.kill()
         shutil.rmtree(node.data)
+        shutil.rmtree(node.data + ".old", ignore_errors=True) # from an earlier rejoin, on the same disk
         node.launch([PROGRAM, "server", *flags])
         self.assertEqual(node.process.wait(20 * PATIENCE), 77)
 

@@ -29,6 +29,11 @@ def wipe(*nodes):
         shutil.rmtree(node.data)
 
 
+def unmounted(node):
+    """A place outside of --data-dir, where a starting node does not notice the directory."""
+    return os.path.join(node.cluster.directory, node.name + ".unmounted")
+
+
 def grow(cluster, *names):
     """Returns the new members.  The first members keep the --peers of their first start."""
     for node in cluster.nodes:
@@ -40,10 +45,16 @@ def grow(cluster, *names):
 
 
 def start_new_cluster(cluster, nodes):
+    """The other nodes stand for other machines, so their directories are out of sight meanwhile."""
+    others = [node for node in cluster.nodes if node not in nodes and os.path.exists(node.data)]
+    for node in others:
+        os.rename(node.data, unmounted(node))
     for node in nodes:
         node.start()
     cluster.wait_ready()
     wait_members(cluster, [node.name for node in nodes])
+    for node in others:
+        os.rename(unmounted(node), node.data)
 
 
 class EmptyCluster(unittest.TestCase):
@@ -92,10 +103,11 @@ class EmptyCluster(unittest.TestCase):
             self.assertEqual(ask(survivor, "PUT", "/kv/precious", {"value": "1"}).status, 200)
             for node in cluster.nodes:
                 node.kill()
+                os.rename(node.data, unmounted(node))
             for node, other in others, others[::-1]:
-                os.rename(node.data, node.data + ".unmounted")
                 advice.start_with(node, f"--peers={other.raft_addr}")
             cluster.wait_ready()
+            os.rename(unmounted(survivor), survivor.data)
             survivor.start()
             wait_for("all raise the alarm", lambda: all(map(has_alarm, cluster.nodes)))
             for node in survivor, others[0]:
@@ -104,7 +116,7 @@ class EmptyCluster(unittest.TestCase):
                 node.kill()
             for node in others:
                 wipe(node)
-                os.rename(node.data + ".unmounted", node.data)
+                os.rename(unmounted(node), node.data)
                 node.start()
             cluster.wait_ready()
             self.assertEqual(ask(others[0], "GET", "/kv/precious?raw").body, b"1")

@@ -214,7 +214,7 @@ class OneNode(Copies):
         def paste(command):
             return advice.paste(f"cd {self.data}; export HOLDFAST_ENDPOINTS={self.node.url}; {command}")
         self.inflict(DAMAGES["a value is damaged and the log compacted"])
-        aside, save, load = advice.quoted(run("recover", *self.node.flags()).stderr)
+        _, save, aside, load = advice.quoted(run("recover", *self.node.flags()).stderr)
         self.assertIn('"key2"', paste(save).stderr)
         paste(aside)
         self.assertEqual(values(self.node.start()), [])

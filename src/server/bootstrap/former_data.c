@@ -1,0 +1,303 @@
+/* former_data.c - searches the surroundings of a missing data directory; see former_data.h.
+ *
+ * With --data-dir=DIR --id=NAME, these places are examined:
+ *
+ *     DIR/NAME                     unfinished work, and data that was set aside in it
+ *     DIR/OTHER                    this node under another name, or moved aside
+ *     DIR, DIR/../NAME             --data-dir is one level too deep
+ *     DIR/OTHER/NAME               --data-dir is one level too high
+ *
+ * Other nodes may share DIR.  They are recognized because they run, or are among the peers. */
+#include "former_data.h"
+
+#include "../process.h"
+
+#include <holdfast/readonly.h>
+#include <holdfast/server.h>
+#include <holdfast/storage.h>
+
+#include <dirent.h>
+#include <libgen.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+/* Only one trace is reported.  Later values are more certain to concern this node, and win. */
+enum trace {
+    TRACE_NONE,
+    TRACE_UNKNOWN_NODE, /* a stopped node that is not a peer; this one may have had those flags */
+    TRACE_ETCD,
+    TRACE_LEFTOVER,    /* a state or log in the node's own directory, such as state.old */
+    TRACE_FORMER_SELF, /* a stopped node with this node's name or raft address */
+    TRACE_DATA_DIR_IS_NODE,
+    TRACE_UNFINISHED_JOIN,
+    TRACE_UNFINISHED_RESTORE,
+};
+
+/* What a directory says about the node in it.  Texts are "" if the log does not have them. */
+struct stored_node {
+    bool has_data; /* also if it is damaged, or not completely restored */
+    bool is_running;
+    bool is_witness;
+    bool is_unused; /* it was created empty, and has never seen an election */
+    char name[NODE_NAME_MAX + 1], raft_addr[ADDRESS_MAX + 1];
+};
+
+struct search {
+    const struct options *options;
+    const struct node_config *config;
+    char own_path[DATA_PATH_MAX];
+    enum trace trace; /* the most certain one so far; the next two members describe it */
+    char path[PATH_MAX];
+    struct stored_node node;
+};
+
+/* ---- facts */
+
+static bool join_path(char out[PATH_MAX], const char *folder, const char *name)
+{
+    return snprintf(out, PATH_MAX, "%s/%s", folder, name) < PATH_MAX;
+}
+
+static bool has_file(const char *folder, const char *name)
+{
+    char path[PATH_MAX];
+    return join_path(path, folder, name) && access(path, F_OK) == 0;
+}
+
+static bool has_log_or_state(const char *path)
+{
+    return has_file(path, "log/data.mdb") || has_file(path, "state/data.mdb");
+}
+
+static bool on_log_row(void *arg, struct slice key, struct slice text)
+{
+    struct stored_node *node = arg;
+    const char *bytes = text.data;
+    if (slice_equal(key, slice_text("name")))
+        snprintf(node->name, sizeof node->name, "%.*s", (int)text.size, bytes);
+    else if (slice_equal(key, slice_text("raft_addr")))
+        snprintf(node->raft_addr, sizeof node->raft_addr, "%.*s", (int)text.size, bytes);
+    else if (slice_equal(key, slice_text("term")))
+        node->is_unused = slice_equal(text, slice_text("0"));
+    else if (slice_equal(key, slice_text("witness")))
+        node->is_witness = true;
+    return true;
+}
+
+static struct stored_node read_stored_node(const char *path)
+{
+    struct stored_node node = { .has_data =
+                                    has_log_or_state(path) || has_file(path, RESTORING_FILE) };
+    struct directory_scan scan;
+    char ignored[STORAGE_MESSAGE_MAX];
+    if (!node.has_data)
+        return node;
+    if (directory_scan(path, &scan, ignored) == OK) {
+        node.is_running = scan.running;
+        node.is_unused = scan.creating && !scan.log && !scan.restoring;
+    }
+    if (!node.is_running)
+        directory_scan_rows(path, READONLY_LOG, on_log_row, &node);
+    return node;
+}
+
+/* ---- the decision */
+
+static bool is_first_member(const struct node_config *config, const char *raft_addr)
+{
+    for (uint32_t i = 0; i < config->n_members; i++)
+        if (strcmp(config->members[i].raft_addr, raft_addr) == 0)
+            return true;
+    return false;
+}
+
+static enum trace judge_node(const struct stored_node *node, const struct node_config *config)
+{
+    if (!node->has_data || node->is_running || node->is_witness || node->is_unused)
+        return TRACE_NONE;
+    if (strcmp(node->name, config->identity.name) == 0 ||
+        strcmp(node->raft_addr, config->identity.raft_addr) == 0)
+        return TRACE_FORMER_SELF;
+    /* A peer with data is harmless: it refuses to form a new cluster with this node. */
+    return is_first_member(config, node->raft_addr) ? TRACE_NONE : TRACE_UNKNOWN_NODE;
+}
+
+/* ---- the search */
+
+/* True: this trace is the one to report so far. */
+static bool note_trace(struct search *search, enum trace trace, const char *path)
+{
+    if (trace <= search->trace)
+        return false;
+    search->trace = trace;
+    snprintf(search->path, sizeof search->path, "%s", path);
+    return true;
+}
+
+static void examine_node(struct search *search, const char *path)
+{
+    struct stored_node node = read_stored_node(path);
+    if (note_trace(search, judge_node(&node, search->config), path))
+        search->node = node;
+}
+
+static int may_be_examined(const struct dirent *entry)
+{
+    const char *last_dot = strrchr(entry->d_name, '.');
+    return strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0 &&
+           (last_dot == NULL || strcmp(last_dot, RETIRED_SUFFIX) != 0);
+}
+
+typedef void examine_fn(struct search *search, const char *path, const char *name);
+
+static void examine_entries(struct search *search, const char *folder, examine_fn *examine)
+{
+    struct dirent **entries = NULL;
+    int n = scandir(folder, &entries, may_be_examined, alphasort);
+    for (int i = 0; i < n; i++) {
+        char path[PATH_MAX];
+        if (join_path(path, folder, entries[i]->d_name))
+            examine(search, path, entries[i]->d_name);
+        free(entries[i]);
+    }
+    free(entries);
+}
+
+/* Opening the directory checks `log` and `state`.  Without a marker file, the other two names are
+ * from the creation of an empty node or state. */
+static bool is_handled_by_storage(const char *name)
+{
+    return strcmp(name, "log") == 0 || strcmp(name, "state") == 0 ||
+           strcmp(name, "creating") == 0 || strcmp(name, "state.empty") == 0;
+}
+
+/* An entry of DIR/NAME. */
+static void examine_own_entry(struct search *search, const char *path, const char *name)
+{
+    if (strcmp(name, RESTORING_FILE) == 0)
+        note_trace(search, TRACE_UNFINISHED_RESTORE, path);
+    else if (strcmp(name, JOINING_FILE) == 0)
+        note_trace(search, TRACE_UNFINISHED_JOIN, path);
+    else if (!is_handled_by_storage(name) && (has_file(path, "data.mdb") || has_log_or_state(path)))
+        note_trace(search, TRACE_LEFTOVER, path);
+}
+
+/* An entry of DIR. */
+static void examine_sibling(struct search *search, const char *path, const char *name)
+{
+    char deeper[PATH_MAX];
+    if (strcmp(name, search->options->id) != 0)
+        examine_node(search, path);
+    if (join_path(deeper, path, search->options->id))
+        examine_node(search, deeper);
+}
+
+static void examine_for_etcd(struct search *search, const char *path)
+{
+    if (has_file(path, "member/snap/db"))
+        note_trace(search, TRACE_ETCD, path);
+}
+
+static void search_all(struct search *search)
+{
+    const char *data_dir = search->options->data_dir;
+    char parent[PATH_MAX], higher[PATH_MAX];
+    examine_entries(search, search->own_path, examine_own_entry);
+    examine_entries(search, data_dir, examine_sibling);
+    examine_for_etcd(search, data_dir);
+    examine_for_etcd(search, search->own_path);
+    if (has_log_or_state(data_dir) || has_file(data_dir, RESTORING_FILE))
+        note_trace(search, TRACE_DATA_DIR_IS_NODE, data_dir);
+    snprintf(parent, sizeof parent, "%s", data_dir); /* DIR need not exist, so no DIR/.. */
+    if (join_path(higher, dirname(parent), search->options->id) &&
+        strcmp(higher, search->own_path) != 0)
+        examine_node(search, higher);
+}
+
+/* ---- the advice */
+
+static char *remove_command(const char *path)
+{
+    char *command;
+    size_t size;
+    FILE *out = open_memstream(&command, &size);
+    require_memory(out != NULL);
+    fputs("rm", out);
+    server_print_word(out, path);
+    fclose(out);
+    return command;
+}
+
+static void log_how_to_start_empty(const struct search *search)
+{
+    bool is_marker =
+        search->trace == TRACE_UNFINISHED_RESTORE || search->trace == TRACE_UNFINISHED_JOIN;
+    char *command = is_marker ? remove_command(search->path) : server_retire_command(search->path);
+    log_error("to give up that data and create an empty cluster, run this and start the node again",
+              "command=\"%s\"", command);
+    free(command);
+}
+
+#define REFUSAL "this node does not create a new, empty cluster, because "
+#define OR_JOIN "; to get the data from a running cluster, start with --join"
+
+static void explain(const struct search *search, char *why)
+{
+    const struct stored_node *node = &search->node;
+    const char *path = search->path, *own_path = search->own_path;
+    switch (search->trace) {
+    case TRACE_UNFINISHED_RESTORE:
+        reject(why,
+               REFUSAL "a restore into %.300s has not finished; wait for it, or run holdfast "
+                       "restore again" OR_JOIN,
+               own_path);
+        break;
+    case TRACE_UNFINISHED_JOIN:
+        reject(why, REFUSAL "it was interrupted while it joined one in %.300s" OR_JOIN, own_path);
+        break;
+    case TRACE_DATA_DIR_IS_NODE:
+        reject(why,
+               REFUSAL "%.300s is itself the directory of a node; give its parent as --data-dir, "
+                       "and its name as --id",
+               path);
+        break;
+    case TRACE_LEFTOVER:
+        reject(why,
+               REFUSAL "%.300s holds data of a node that was here before; put that data back, or "
+                       "restore a backup" OR_JOIN,
+               path);
+        break;
+    case TRACE_ETCD:
+        reject(why,
+               REFUSAL "%.300s holds the data of etcd, which Holdfast cannot open; choose another "
+                       "--data-dir, and copy the keys with holdfast etcd-import",
+               path);
+        break;
+    case TRACE_FORMER_SELF:
+    case TRACE_UNKNOWN_NODE:
+        reject(why,
+               REFUSAL "%.200s may be its former data directory (name %s, raft address %.80s); if "
+                       "so, correct --data-dir and --id, or move it back to %.150s; if it is "
+                       "another node's, choose another --data-dir" OR_JOIN,
+               path, node->name[0] != '\0' ? node->name : "unknown",
+               node->raft_addr[0] != '\0' ? node->raft_addr : "unknown", own_path);
+        break;
+    case TRACE_NONE:
+        break;
+    }
+}
+
+enum err former_data_check(const struct options *options, const struct node_config *config,
+                           char *why)
+{
+    struct search search = { .options = options, .config = config };
+    server_data_path(options, search.own_path, sizeof search.own_path);
+    search_all(&search);
+    if (search.trace == TRACE_NONE)
+        return OK;
+    explain(&search, why);
+    if (search.trace != TRACE_ETCD && search.trace != TRACE_DATA_DIR_IS_NODE)
+        log_how_to_start_empty(&search); /* in those two cases only another --data-dir helps */
+    return search.trace == TRACE_UNFINISHED_RESTORE ? ERR_LOCKED : ERR_FOREIGN;
+}

@@ -1,0 +1,30 @@
+/* markers.c - the empty files that record an unfinished restore or join in a data directory. */
+#include "../files.h"
+#include "datadir.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <unistd.h>
+
+bool marker_is_name(const char *name)
+{
+    return strcmp(name, RESTORING_FILE) == 0 || strcmp(name, JOINING_FILE) == 0;
+}
+
+enum err marker_create(const char *path, const char *name, char *message)
+{
+    int fd = files_open(path, name, O_WRONLY | O_CREAT | O_EXCL);
+    int code = fd >= 0 || errno == EEXIST ? 0 : errno;
+    if (fd >= 0)
+        close(fd);
+    files_sync(&code, path, ".");
+    return code == 0 ? OK : storage_fail_code(message, code, "write", path);
+}
+
+void marker_remove_all(const char *path)
+{
+    int code = 0;
+    files_remove(&code, path, RESTORING_FILE);
+    files_remove(&code, path, JOINING_FILE);
+}
