@@ -268,6 +268,7 @@ enum holdfast_op_type {
     HOLDFAST_OP_POP,           /* deletes or claims the first key of a prefix, and returns it */
     HOLDFAST_OP_TOUCH,         /* as holdfast_touch, with `ttl_ms` */
     HOLDFAST_OP_ADD_WITHIN,    /* an add with bounds; its result has the type HOLDFAST_OP_ADD */
+    HOLDFAST_OP_DELETE_ALL,    /* takes no key; its result has the type HOLDFAST_OP_DELETE_PREFIX */
 };
 
 struct holdfast_op_result {
@@ -373,6 +374,10 @@ struct holdfast_result *holdfast_delete(struct holdfast *db, struct holdfast_byt
 struct holdfast_result *holdfast_delete_prefix(struct holdfast *db, struct holdfast_bytes prefix,
                                                const struct holdfast_call *call);
 
+/* Deletes every key, atomically.  No other call does that, so that a prefix which is empty by
+ * mistake cannot. */
+struct holdfast_result *holdfast_delete_all(struct holdfast *db, const struct holdfast_call *call);
+
 /* Which keys to list: all zero but `size` lists everything, in pages. */
 struct holdfast_range {
     size_t size;
@@ -452,15 +457,16 @@ struct holdfast_result *holdfast_history(struct holdfast *db,
 struct holdfast_revert {
     size_t size;
     struct holdfast_bytes key;    /* one key; or */
-    struct holdfast_bytes prefix; /* holdfast_text(""): all keys */
+    struct holdfast_bytes prefix; /* not empty; or `all` */
     const char *to;               /* a WHEN */
     bool dry_run;                 /* only report what it would do */
     uint64_t if_unchanged_since;  /* CONDITION_FAILED if the keys changed after this revision, such
                                    * as a dry run's; 0: no condition */
+    bool all;                     /* every key, instead of `key` or `prefix` */
 };
 #define HOLDFAST_REVERT_INIT                                                                       \
     {                                                                                              \
-        sizeof(struct holdfast_revert), { NULL, 0 }, { NULL, 0 }, NULL, false, 0                   \
+        sizeof(struct holdfast_revert), { NULL, 0 }, { NULL, 0 }, NULL, false, 0, false            \
     }
 
 /* Restores the keys' earlier values atomically, as one new revision. */

@@ -8,8 +8,8 @@ const struct client_command client_commands[] = {
       FLAG_WRITE | FLAG_CONDITION | FLAG_PERCENT | FLAG_PUT, 2, 2, .run = client_put },
     { "touch", "KEY --ttl=DURATION", "restart a key's time to live, without changing the key",
       FLAG_WRITE | FLAG_CONDITION | FLAG_PERCENT | FLAG_TOUCH, 1, 1, .run = client_touch },
-    { "delete", "KEY | --prefix=PREFIX", "delete a key, or all keys with a prefix",
-      FLAG_WRITE | FLAG_CONDITION | FLAG_PERCENT | FLAG_PREFIX | FLAG_DRY_RUN, 0, 1,
+    { "delete", "KEY | --prefix=PREFIX | --all", "delete a key, or all keys with a prefix",
+      FLAG_WRITE | FLAG_CONDITION | FLAG_PERCENT | FLAG_PREFIX | FLAG_ALL | FLAG_DRY_RUN, 0, 1,
       .run = client_delete },
     { "list", "[PREFIX]", "list keys and values in order",
       FLAG_READ | FLAG_AT | FLAG_RANGE | FLAG_PERCENT | FLAG_PREFIX, 0, 1, .run = client_list },
@@ -17,13 +17,14 @@ const struct client_command client_commands[] = {
       FLAG_READ | FLAG_START | FLAG_PERCENT | FLAG_PREFIX, 0, 1, .run = client_usage },
     { "history", "KEY | --prefix=PREFIX", "print the past changes of keys, newest first",
       FLAG_READ | FLAG_HISTORY | FLAG_PERCENT | FLAG_PREFIX, 0, 1, .run = client_history },
-    { "revert", "KEY | --prefix=PREFIX --to=WHEN", "make keys what they were then, atomically",
-      FLAG_TO | FLAG_CONFIRM | FLAG_REVERT | FLAG_PERCENT | FLAG_PREFIX, 0, 1,
+    { "revert", "KEY | --prefix=PREFIX | --all --to=WHEN",
+      "make keys what they were then, atomically",
+      FLAG_TO | FLAG_CONFIRM | FLAG_REVERT | FLAG_PERCENT | FLAG_PREFIX | FLAG_ALL, 0, 1,
       .run = client_revert },
     { "compact", "--to=WHEN", "forget the values that were replaced or deleted up to then",
       FLAG_TO | FLAG_CONFIRM, 0, 0, .run = client_compact },
     { "batch",
-      "[set KEY VALUE | get KEY | delete KEY | delete-prefix PREFIX | "
+      "[set KEY VALUE | get KEY | delete KEY | delete-prefix PREFIX | delete-all | "
       "add KEY NUMBER [min=N] [max=N] | list PREFIX | append PREFIX VALUE | "
       "pop PREFIX [to=CLAIMS ttl=DURATION] | touch KEY ttl=DURATION]...",
       "apply several operations atomically, from arguments or standard input",

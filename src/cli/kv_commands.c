@@ -75,11 +75,27 @@ static void print_deleted(const struct client_flags *flags, const struct holdfas
     printf("deleted %" PRIu64 ", revision %" PRIu64 "\n", result->deleted, result->revision);
 }
 
+bool client_changed_keys(const struct client_flags *flags, const char *command, int argc,
+                         char **argv, struct holdfast_bytes *out)
+{
+    if ((argc == 1) + (flags->prefix != NULL) + flags->all != 1)
+        return print_failure(
+            "%s takes a key, or --prefix=PREFIX for all keys with that prefix, or --all", command);
+    *out = holdfast_text("");
+    if (flags->all)
+        return true;
+    if (!client_key(argc == 1 ? argv[0] : flags->prefix, flags->percent, out))
+        return false;
+    return argc == 1 || out->size > 0 ||
+           print_failure("an empty prefix would %s every key; if that is intended, use --all",
+                         command);
+}
+
 /* Counts the keys instead. */
 static int preview_delete(struct session *session, struct holdfast_bytes key)
 {
     struct holdfast_range range = HOLDFAST_RANGE_INIT;
-    bool many = session->flags.prefix != NULL;
+    bool many = session->flags.prefix != NULL || session->flags.all;
     range.prefix = key;
     range.count_only = true;
     struct holdfast_result *result = many ? holdfast_list(session->db, &range, &session->call)
@@ -100,21 +116,19 @@ int client_delete(struct session *session, int argc, char **argv)
 {
     const struct client_flags *flags = &session->flags;
     struct holdfast_bytes key;
-    bool many = flags->prefix != NULL;
-    if ((argc == 1) == many)
-        return usage_error("delete takes a key, or --prefix=PREFIX for all keys with that prefix");
-    if (many && session->call.conditional)
-        return usage_error("--if-revision is for a single key, not for --prefix");
-    if (!client_key(many ? flags->prefix : argv[0], flags->percent, &key))
+    bool many = argc == 0;
+    if (!client_changed_keys(flags, "delete", argc, argv, &key))
         return COMMAND_USAGE;
-    if (many && key.size == 0)
-        return usage_error("an empty prefix would delete every key; use at least one byte");
+    if (many && session->call.conditional)
+        return usage_error("--if-revision is for a single key, not for --prefix or --all");
     if (flags->dry_run && session->call.conditional)
         return usage_error("--dry-run does not check --if-revision; use get --output=json");
     if (flags->dry_run)
         return preview_delete(session, key);
-    struct holdfast_result *result = many ? holdfast_delete_prefix(session->db, key, &session->call)
-                                          : holdfast_delete(session->db, key, &session->call);
+    struct holdfast_result *result = flags->all ? holdfast_delete_all(session->db, &session->call)
+                                     : many
+                                         ? holdfast_delete_prefix(session->db, key, &session->call)
+                                         : holdfast_delete(session->db, key, &session->call);
     uint64_t deleted = result->deleted, revision = result->revision;
     int status = client_show(session, result, print_deleted);
     if (status == COMMAND_OK && deleted > 0)

@@ -153,6 +153,10 @@ void client_print_undo(const struct session *session, struct holdfast_bytes key_
     if (!session->in_shell)
         print_connection(&flags->connect);
     fprintf(stderr, " --to=%" PRIu64 "%s", revision - 1, percent ? " --percent" : "");
+    if (flags->all) {
+        fputs(" --all\n", stderr);
+        return;
+    }
     const char *before = flags->prefix != NULL ? " --prefix=" : looks_like_flag ? " -- " : " ";
     text_shell_word(stderr, before, slice_of(key_or_prefix.data, key_or_prefix.size), percent);
     fputc('\n', stderr);

@@ -109,14 +109,17 @@ int client_revert(struct session *session, int argc, char **argv)
     const struct client_flags *flags = &session->flags;
     struct holdfast_revert revert = HOLDFAST_REVERT_INIT;
     char text[256], to[24];
-    if ((argc == 1) == (flags->prefix != NULL) || (argc == 1 && argv[0][0] == '\0'))
-        return usage_error("revert takes a key, or --prefix=PREFIX for all keys with that prefix");
+    struct holdfast_bytes keys;
+    if (!client_changed_keys(flags, "revert", argc, argv, &keys))
+        return COMMAND_USAGE;
     if (flags->to == NULL)
         return usage_error("revert needs --to=WHEN, such as --to=15m; holdfast history shows the "
                            "revisions");
-    if (!client_key(argc == 1 ? argv[0] : flags->prefix, flags->percent,
-                    argc == 1 ? &revert.key : &revert.prefix))
-        return COMMAND_USAGE;
+    if (argc == 1)
+        revert.key = keys;
+    else if (flags->prefix != NULL)
+        revert.prefix = keys;
+    revert.all = flags->all;
     revert.to = flags->to;
     revert.dry_run = true;
     struct holdfast_result *preview = holdfast_revert(session->db, &revert, &session->call);

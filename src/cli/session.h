@@ -44,6 +44,7 @@ struct client_flags {
     uint64_t limit; /* 0: all */
     const char *to; /* a WHEN; or NULL */
     bool dry_run, yes;
+    bool all; /* every key, instead of a key or a prefix */
     const char *file;
     const char *backup; /* of an export */
     bool partial;       /* of an import */
@@ -80,6 +81,7 @@ enum client_flag {
     FLAG_CONFIRM = 1 << 20, /* --dry-run, --yes: see client_confirm */
     FLAG_HISTORY = 1 << 21, /* --limit, --keys-only */
     FLAG_REVERT = 1 << 22,  /* --force */
+    FLAG_ALL = 1 << 23,
     FLAG_START = 1 << 25,
     FLAG_EXPORT = 1 << 26, /* --backup */
     FLAG_IMPORT = 1 << 27, /* --partial */
@@ -231,6 +233,10 @@ int client_confirm(struct session *session, const struct holdfast_result *previe
  */
 bool client_range(const struct client_flags *flags, int argc, char **argv,
                   struct holdfast_range *range);
+/* The key or the prefix that `command` is to change.  The prefix is empty only with --all, so that
+ * an unset shell variable does not select every key.  False after an error message. */
+bool client_changed_keys(const struct client_flags *flags, const char *command, int argc,
+                         char **argv, struct holdfast_bytes *out);
 
 /* Reads the first key with this prefix, without its value.  Before a long wait, this shows within
  * the usual timeout whether there is a cluster. */

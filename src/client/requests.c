@@ -77,13 +77,22 @@ static bool key_is_valid(struct holdfast_bytes key)
     return key.size > 0 && key.size <= HOLDFAST_KEY_MAX && key.data != NULL;
 }
 
-/* For an invalid key, or an invalid prefix to delete. */
 static struct holdfast_result *refuse_key(struct holdfast_bytes key)
 {
     if (key.size <= HOLDFAST_KEY_MAX)
         return result_failure(HOLDFAST_BAD_ARGUMENT,
                               "the key is empty, it must have 1 to 8192 bytes");
     return result_failure(HOLDFAST_TOO_LARGE, "the key is longer than 8192 bytes");
+}
+
+/* For an invalid prefix of keys that would be changed.  `for_all_keys` names the explicit way. */
+static struct holdfast_result *refuse_prefix(struct holdfast_bytes prefix, const char *for_all_keys)
+{
+    char why[HOLDFAST_MESSAGE_MAX];
+    if (prefix.size > 0)
+        return refuse_key(prefix);
+    snprintf(why, sizeof why, "the prefix is empty; to change all keys, use %s", for_all_keys);
+    return result_failure(HOLDFAST_BAD_ARGUMENT, why);
 }
 
 struct holdfast_result *request_run(struct holdfast *db, struct request request,
@@ -195,17 +204,27 @@ struct holdfast_result *holdfast_delete(struct holdfast *db, struct holdfast_byt
                        RESPONSE_DELETE);
 }
 
-struct holdfast_result *holdfast_delete_prefix(struct holdfast *db, struct holdfast_bytes prefix,
-                                               const struct holdfast_call *call)
+static struct holdfast_result *delete_under(struct holdfast *db, struct holdfast_bytes prefix,
+                                            const struct holdfast_call *call)
 {
     struct holdfast_call c = request_read_call(call);
     struct buffer target = { 0 };
-    if (!key_is_valid(prefix))
-        return refuse_key(prefix);
     buffer_text(&target, "/kv");
     param_bytes(&target, "prefix", prefix);
     return request_run(db, request_write("DELETE", NULL, NO_BODY), &target, NULL, &c,
                        RESPONSE_DELETE);
+}
+
+struct holdfast_result *holdfast_delete_prefix(struct holdfast *db, struct holdfast_bytes prefix,
+                                               const struct holdfast_call *call)
+{
+    return key_is_valid(prefix) ? delete_under(db, prefix, call)
+                                : refuse_prefix(prefix, "holdfast_delete_all");
+}
+
+struct holdfast_result *holdfast_delete_all(struct holdfast *db, const struct holdfast_call *call)
+{
+    return delete_under(db, holdfast_text(""), call);
 }
 
 static void add_paging(struct buffer *target, const char *cursor, uint32_t limit, bool keys_only)
@@ -294,13 +313,19 @@ struct holdfast_result *holdfast_revert(struct holdfast *db, const struct holdfa
     struct buffer body = { 0 };
     if (revert != NULL)
         memcpy(&r, revert, revert->size < sizeof(r) ? revert->size : sizeof(r));
-    /* An empty key by mistake must not mean all keys. */
+    /* An empty key or prefix by mistake must not mean all keys. */
     bool is_key = r.key.data != NULL || r.key.size > 0;
-    if (r.to == NULL || is_key == (r.prefix.data != NULL))
-        return result_failure(HOLDFAST_BAD_ARGUMENT,
-                              "a revert needs either a key or a prefix, and a revision or a time");
+    bool is_prefix = r.prefix.data != NULL || r.prefix.size > 0;
+    if (r.to == NULL || is_key + is_prefix + r.all != 1)
+        return result_failure(
+            HOLDFAST_BAD_ARGUMENT,
+            "a revert needs one of a key, a prefix and `all`, and a revision or a time");
     if (is_key && !key_is_valid(r.key))
         return refuse_key(r.key);
+    if (is_prefix && !key_is_valid(r.prefix))
+        return refuse_prefix(r.prefix, "the member `all`");
+    if (r.all)
+        r.prefix = holdfast_text("");
     buffer_format(&body, "{\"dry_run\":%s", r.dry_run ? "true" : "false");
     buffer_json_bytes(&body, is_key ? "key" : "prefix", is_key ? r.key : r.prefix);
     buffer_json_bytes(&body, "to", holdfast_text(r.to));
@@ -331,16 +356,35 @@ static bool json_op_reads(const cJSON *op)
     return type != NULL && (strcmp(type, "get") == 0 || strcmp(type, "list") == 0);
 }
 
-/* A request that only reads gets no idempotency key, so that a node serves it without the log. */
-static bool json_may_write(struct holdfast_bytes json)
+static bool json_op_deletes_all(const cJSON *op)
+{
+    const char *type = tree_text(op, "type"), *prefix = tree_text(op, "prefix");
+    if (prefix == NULL)
+        prefix = tree_text(op, "prefix_b64");
+    return type != NULL && strcmp(type, "delete_prefix") == 0 && prefix != NULL &&
+           prefix[0] == '\0';
+}
+
+struct json_effects {
+    bool may_write; /* otherwise it gets no idempotency key, so a node serves it without the log */
+    bool deletes_all;
+};
+
+static struct json_effects json_effects_of(struct holdfast_bytes json)
 {
     cJSON *tree = cJSON_ParseWithLength(json.data, json.size);
-    bool writes = !cJSON_IsObject(tree);
-    for (const cJSON *list = writes ? NULL : tree->child; list != NULL; list = list->next)
-        for (const cJSON *op = list->child; op != NULL && !writes; op = op->next)
-            writes = strcmp(list->string, "if") != 0 && !json_op_reads(op);
+    bool is_object = cJSON_IsObject(tree);
+    struct json_effects effects = { .may_write = !is_object };
+    for (const cJSON *list = is_object ? tree->child : NULL; list != NULL; list = list->next) {
+        if (strcmp(list->string, "if") == 0)
+            continue;
+        for (const cJSON *op = list->child; op != NULL; op = op->next) {
+            effects.may_write |= !json_op_reads(op);
+            effects.deletes_all |= json_op_deletes_all(op);
+        }
+    }
     cJSON_Delete(tree);
-    return writes;
+    return effects;
 }
 
 static struct holdfast_result *post_operations(struct holdfast *db, const char *path,
@@ -350,8 +394,13 @@ static struct holdfast_result *post_operations(struct holdfast *db, const char *
     struct buffer body = { 0 };
     if (json.size == 0 || json.data == NULL)
         return result_failure(HOLDFAST_BAD_ARGUMENT, if_empty);
+    struct json_effects effects = json_effects_of(json);
+    if (effects.deletes_all)
+        return refuse_prefix(holdfast_text(""),
+                             "the operation delete-all (HOLDFAST_OP_DELETE_ALL) "
+                             "instead of JSON; a prefix that begins with a NUL needs prefix_b64");
     buffer_add(&body, json.data, json.size);
-    return post_json(db, path, &body, json_may_write(json), call, RESPONSE_BATCH);
+    return post_json(db, path, &body, effects.may_write, call, RESPONSE_BATCH);
 }
 
 struct holdfast_result *holdfast_batch_json(struct holdfast *db, struct holdfast_bytes json,
@@ -369,7 +418,8 @@ struct holdfast_result *holdfast_txn_json(struct holdfast *db, struct holdfast_b
 static bool has_prefix(const struct holdfast_op *op)
 {
     return op->type == HOLDFAST_OP_DELETE_PREFIX || op->type == HOLDFAST_OP_LIST ||
-           op->type == HOLDFAST_OP_APPEND || op->type == HOLDFAST_OP_POP;
+           op->type == HOLDFAST_OP_APPEND || op->type == HOLDFAST_OP_POP ||
+           op->type == HOLDFAST_OP_DELETE_ALL;
 }
 
 static bool takes_extras(const struct holdfast_op *op)
@@ -424,8 +474,10 @@ static bool is_count(struct holdfast_bytes text)
 static bool op_is_valid(const struct holdfast_op *op, bool of_txn)
 {
     bool any_prefix = op->type == HOLDFAST_OP_LIST && op->key.size == 0;
-    return (any_prefix || key_is_valid(op->key)) && (int)op->type >= HOLDFAST_OP_SET &&
-           op->type <= HOLDFAST_OP_ADD_WITHIN && (op->value.size == 0 || op->value.data != NULL) &&
+    bool has_valid_key = op->type == HOLDFAST_OP_DELETE_ALL ? op->key.size == 0
+                                                            : any_prefix || key_is_valid(op->key);
+    return has_valid_key && (int)op->type >= HOLDFAST_OP_SET &&
+           op->type <= HOLDFAST_OP_DELETE_ALL && (op->value.size == 0 || op->value.data != NULL) &&
            !(op->conditional && (has_prefix(op) || takes_extras(op) || of_txn)) &&
            (op->type != HOLDFAST_OP_LIST || is_count(op->value));
 }

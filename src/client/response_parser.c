@@ -180,11 +180,17 @@ bool response_read_error(struct result *result, const struct cJSON *json, bool *
 /* ---- keys and values */
 
 const char *const op_type_names[] = {
-    [HOLDFAST_OP_SET] = "set",       [HOLDFAST_OP_GET] = "get",
-    [HOLDFAST_OP_DELETE] = "delete", [HOLDFAST_OP_DELETE_PREFIX] = "delete_prefix",
-    [HOLDFAST_OP_ADD] = "add",       [HOLDFAST_OP_LIST] = "list",
-    [HOLDFAST_OP_APPEND] = "append", [HOLDFAST_OP_POP] = "pop",
-    [HOLDFAST_OP_TOUCH] = "touch",   [HOLDFAST_OP_ADD_WITHIN] = "add",
+    [HOLDFAST_OP_SET] = "set",
+    [HOLDFAST_OP_GET] = "get",
+    [HOLDFAST_OP_DELETE] = "delete",
+    [HOLDFAST_OP_DELETE_PREFIX] = "delete_prefix",
+    [HOLDFAST_OP_ADD] = "add",
+    [HOLDFAST_OP_LIST] = "list",
+    [HOLDFAST_OP_APPEND] = "append",
+    [HOLDFAST_OP_POP] = "pop",
+    [HOLDFAST_OP_TOUCH] = "touch",
+    [HOLDFAST_OP_ADD_WITHIN] = "add",
+    [HOLDFAST_OP_DELETE_ALL] = "delete_prefix",
 };
 
 static bool read_kv(struct result *result, const cJSON *json, struct holdfast_kv *kv)

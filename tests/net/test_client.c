@@ -142,6 +142,16 @@ START_TEST(invalid_keys_are_rejected_before_sending)
     r = holdfast_delete_prefix(db, holdfast_text(""), NULL);
     expect_end(r, HOLDFAST_BAD_ARGUMENT, HOLDFAST_NOT_APPLIED);
     holdfast_result_free(r);
+    struct holdfast_revert revert = { .size = sizeof revert, .prefix = holdfast_text(""), .to = "1" };
+    r = holdfast_revert(db, &revert, NULL);
+    expect_end(r, HOLDFAST_BAD_ARGUMENT, HOLDFAST_NOT_APPLIED);
+    holdfast_result_free(r);
+    r = holdfast_batch(db, &(struct holdfast_op){ .type = HOLDFAST_OP_DELETE_PREFIX }, 1, NULL);
+    expect_end(r, HOLDFAST_BAD_ARGUMENT, HOLDFAST_NOT_APPLIED);
+    holdfast_result_free(r);
+    r = holdfast_batch(db, &(struct holdfast_op){ .type = HOLDFAST_OP_DELETE_ALL, .key = holdfast_text("a") }, 1, NULL);
+    expect_end(r, HOLDFAST_BAD_ARGUMENT, HOLDFAST_NOT_APPLIED);
+    holdfast_result_free(r);
     char *large = calloc(1, HOLDFAST_VALUE_MAX + 1);
     r = holdfast_put(db, holdfast_text("k"), holdfast_bytes(large, HOLDFAST_VALUE_MAX + 1), NULL);
     expect_end(r, HOLDFAST_TOO_LARGE, HOLDFAST_NOT_APPLIED);

@@ -130,6 +130,7 @@ class Client(BaseClient):
     touch = _blocking(AsyncClient.touch)
     delete = _blocking(AsyncClient.delete)
     delete_prefix = _blocking(AsyncClient.delete_prefix)
+    delete_all = _blocking(AsyncClient.delete_all)
     add = _blocking(AsyncClient.add)
     append = _blocking(AsyncClient.append)
     pop = _blocking(AsyncClient.pop)

@@ -14,8 +14,8 @@ from ._lease import AsyncLease, AsyncLock
 from ._nodes import Nodes
 from ._tls import new_context
 from ._values import (Consistency, Data, Item, Json, Listing, PastChange, Result, Reverted, Ttl,
-                      TxnResult, When, duration, member, read_item, read_past_change, read_prefixes,
-                      read_reverted, read_txn, to_bytes, ttl_text, when_text)
+                      TxnResult, When, changed_prefix, duration, member, read_item, read_past_change,
+                      read_prefixes, read_reverted, read_txn, to_bytes, ttl_text, when_text)
 from ._watch import AsyncWatch
 
 _PAGE_KEYS_MAX = 1000
@@ -139,9 +139,14 @@ class AsyncClient(BaseClient):
         return await self._write_key("DELETE", "/kv", query, idempotency_key)
 
     async def delete_prefix(self, prefix: Data, *, idempotency_key: str | None = None) -> int:
-        """Deletes all keys under a prefix atomically, and returns their number."""
-        response = await self._write("DELETE", "/kv", {"prefix": prefix}, None, idempotency_key)
-        return int(response["deleted"])
+        """Deletes all keys under a non-empty prefix atomically, and returns their number."""
+        query = {"prefix": changed_prefix(prefix, "delete_all()")}
+        return int((await self._write("DELETE", "/kv", query, None, idempotency_key))["deleted"])
+
+    async def delete_all(self, *, idempotency_key: str | None = None) -> int:
+        """Deletes every key atomically, and returns their number."""
+        query = {"prefix": ""}
+        return int((await self._write("DELETE", "/kv", query, None, idempotency_key))["deleted"])
 
     async def add(self, key: Data, by: int = 1, *, min: int | None = None, max: int | None = None,
                   ttl: Ttl = None, lease: str | None = None,
@@ -209,9 +214,14 @@ class AsyncClient(BaseClient):
         return changes
 
     async def revert(self, key: Data | None = None, *, prefix: Data | None = None, to: When,
-                     dry_run: bool = False, if_unchanged_since: int | None = None,
+                     all_keys: bool = False, dry_run: bool = False,
+                     if_unchanged_since: int | None = None,
                      idempotency_key: str | None = None) -> Reverted:
-        """Makes a key, or all keys under a prefix, what they were then, as one new revision."""
+        """Makes a key, a non-empty prefix or all keys what they were then, as one new revision."""
+        if (key is not None) + (prefix is not None) + bool(all_keys) != 1:
+            raise ValueError("give one of key, prefix and all_keys=True")
+        if key is None:
+            prefix = "" if prefix is None else changed_prefix(prefix, "all_keys=True")
         body: Json = {"to": when_text(to), "dry_run": dry_run}
         for name, data in ("key", key), ("prefix", prefix):
             body.update({} if data is None else member(name, data))

@@ -34,6 +34,13 @@ def member(name: str, data: Data) -> Json:
     return {name + "_b64": to_base64(data)}
 
 
+def changed_prefix(prefix: Data, for_all_keys: str) -> Data:
+    """Refuses an empty prefix for a write: to a node it means all keys, and it is usually a mistake."""
+    if not to_bytes(prefix):
+        raise ValueError(f"the prefix is empty; to change all keys, use {for_all_keys}")
+    return prefix
+
+
 def duration(seconds: float | None) -> str | None:
     return None if seconds is None else f"{math.ceil(seconds * 1000)}ms"
 

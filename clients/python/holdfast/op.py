@@ -3,7 +3,7 @@ from __future__ import annotations
 
 from typing import Literal, Mapping, Union
 
-from ._values import Data, Json, Ttl, duration, member, to_base64, ttl_text
+from ._values import Data, Json, Ttl, changed_prefix, duration, member, to_base64, ttl_text
 
 Relation = Literal["eq", "ne", "lt", "lte", "gt", "gte"]
 Number = Union[int, Mapping[Relation, int], None]
@@ -58,8 +58,13 @@ def delete(key: Data, *, if_revision: int | None = None) -> Json:
 
 
 def delete_prefix(prefix: Data) -> Json:
-    """Deletes all keys under a prefix."""
-    return {"type": "delete_prefix"} | member("prefix", prefix)
+    """Deletes all keys under a prefix, which must not be empty."""
+    return {"type": "delete_prefix"} | member("prefix", changed_prefix(prefix, "op.delete_all()"))
+
+
+def delete_all() -> Json:
+    """Deletes every key."""
+    return {"type": "delete_prefix", "prefix": ""}
 
 
 def add(key: Data, by: int = 1, *, min: int | None = None, max: int | None = None,

@@ -105,7 +105,8 @@ async function revert({ key, prefix }, revision) {
     h("ul", {}, h("li", {}, `${counted(plan.put, "key")} will be restored`), h("li", {}, `${counted(plan.deleted, "newer key")} will be deleted`),
       plan.skipped > 0 && h("li", {}, `${counted(plan.skipped, "key")} with a lease will be left alone`)),
   ];
-  if (!await ask(`Go back to before revision ${revision}?`, text, { yes: "Revert", danger: plan.deleted > 0 })) return;
+  const isAll = !key && !prefix;
+  if (!await ask(`Go back to before revision ${revision}?`, text, { yes: isAll ? "Revert all keys" : "Revert", danger: isAll || plan.deleted > 0 })) return;
   const done = await post("revert", { ...body, if_unchanged_since: plan.revision });
   toast(`${counted(done.put, "key")} restored, ${number(done.deleted)} deleted.`);
 }

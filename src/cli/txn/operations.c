@@ -70,6 +70,7 @@ static int read_operation(int n, char **words, const char *where, bool percent,
         { "get", "a key", HOLDFAST_OP_GET, 2 },
         { "delete", "a key", HOLDFAST_OP_DELETE, 2 },
         { "delete-prefix", "a prefix", HOLDFAST_OP_DELETE_PREFIX, 2 },
+        { "delete-all", "nothing", HOLDFAST_OP_DELETE_ALL, 1 },
         { "add", "a key and a number", HOLDFAST_OP_ADD, 3 },
         { "list", "a prefix", HOLDFAST_OP_LIST, 2 },
         { "append", "a prefix and a value", HOLDFAST_OP_APPEND, 3 },
@@ -86,8 +87,12 @@ static int read_operation(int n, char **words, const char *where, bool percent,
         op->type = kinds[i].type;
         if (takes_prefix(op, &words[1]))
             op->type = HOLDFAST_OP_DELETE_PREFIX;
-        if (!client_key(words[1], percent, &op->key))
+        if (kinds[i].words > 1 && !client_key(words[1], percent, &op->key))
             return 0;
+        if (op->type == HOLDFAST_OP_DELETE_PREFIX && op->key.size == 0)
+            return print_failure(
+                "an empty prefix %s would delete every key; if that is intended, use delete-all",
+                where);
         if (kinds[i].words == 3)
             op->value = holdfast_text(words[2]);
         int taken = kinds[i].words;
@@ -96,10 +101,10 @@ static int read_operation(int n, char **words, const char *where, bool percent,
                 return 0;
         return taken;
     }
-    return print_failure(
-        "there is no operation \"%.100s\" %s: use set, get, delete, delete-prefix, add, "
-        "list, append, pop or touch",
-        words[0], where);
+    return print_failure("there is no operation \"%.100s\" %s: use set, get, delete, "
+                         "delete-prefix, delete-all, add, "
+                         "list, append, pop or touch",
+                         words[0], where);
 }
 
 /* ---- comparisons */

@@ -24,7 +24,10 @@ static void print_op(const struct holdfast_op_result *op, const struct holdfast_
 {
     static const char *const names[] = { "set",  "get",    "delete", "delete-prefix", "add",
                                          "list", "append", "pop",    "touch" };
-    printf("%s ", names[op->type]);
+    if (op->type == HOLDFAST_OP_DELETE_PREFIX && op->kv.key.size == 0)
+        fputs("delete-all", stdout);
+    else
+        printf("%s ", names[op->type]);
     client_print_bytes(op->kv.key, percent);
     switch (op->type) {
     case HOLDFAST_OP_SET:
@@ -52,6 +55,7 @@ static void print_op(const struct holdfast_op_result *op, const struct holdfast_
         puts(op->ok ? ": deleted" : ": not found");
         break;
     case HOLDFAST_OP_DELETE_PREFIX:
+    case HOLDFAST_OP_DELETE_ALL:
         printf(": deleted %" PRIu64 "\n", op->deleted);
         break;
     case HOLDFAST_OP_LIST:

@@ -106,7 +106,7 @@ class Revert(SharedCluster):
             before = self.put("plain", "1")
         with self.db.lock(self.prefix + "new", ttl=600) as new:
             self.put("plain", "2", ttl=600)
-            done = self.db.revert(prefix="", to=before)
+            done = self.db.revert(all_keys=True, to=before)
             self.assertEqual(counts(done), (0, 0, 3))
             self.assertCountEqual(done.keys, [("skip", key) for key in (old.key, new.key, self.prefix + "plain")])
             self.assertEqual((self.db.get(old.key), self.db.get(new.key).revision), (None, new.token))

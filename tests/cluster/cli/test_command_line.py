@@ -7,7 +7,7 @@ import subprocess
 import unittest
 
 from support import ram_disk
-from support.cluster import PATIENCE, PROGRAM, TOP, Cluster, SharedCluster, main, wait_for
+from support.cluster import PATIENCE, PROGRAM, TOP, Cluster, SharedCluster, holdfast, main, wait_for
 from support.commands import Program, run_on_terminal
 
 setUpModule = ram_disk.use_in_module
@@ -225,6 +225,40 @@ class Client(SharedCluster):
         code, out, err = run("-mode=client", stdin="put a 1\nget a\n", environment=self.environment)
         self.assertEqual(code, 0, err)
         self.assertIn("1", out)
+
+
+class AllKeys(unittest.TestCase):
+    def test_every_client_needs_an_explicit_word_to_change_all_keys(self):
+        with Cluster(1) as cluster, cluster.client() as db:
+            at = {"HOLDFAST_ENDPOINTS": cluster.wait_ready().url}
+            to_empty = ["--to=1", "--yes"] # the store was empty at revision 1
+            db.put("key", "")
+            for words in (["delete", "--prefix="], ["delete"], ["delete", "--all", "key"], ["delete", "--all", "--prefix=a"],
+                          ["revert", "--prefix=", *to_empty], ["revert", "", *to_empty], ["revert", *to_empty],
+                          ["batch", "delete-prefix", ""], ["txn", "then", "delete-prefix", ""]):
+                self.assertEqual(run(*words, environment=at)[0], 2, words)
+            for command, text in (("batch", "delete --prefix="), ("batch", '{"operations":[{"type":"delete_prefix","prefix":""}]}'),
+                                  ("txn", '{"then":[{"type":"get","key":"a"},{"type":"delete_prefix","prefix_b64":""}]}')):
+                code, _, errors = run(command, stdin=text, environment=at)
+                self.assertEqual((code, "delete-all" in errors), (2, True), errors)
+            for empty in "", b"":
+                self.assertRaisesRegex(ValueError, "delete_all", db.delete_prefix, empty)
+                self.assertRaisesRegex(ValueError, "delete_all", holdfast.op.delete_prefix, empty)
+                self.assertRaisesRegex(ValueError, "all_keys", db.revert, prefix=empty, to=1)
+            self.assertRaises(TypeError, db.delete_prefix, None)
+            self.assertRaises(ValueError, db.revert, to=1)
+            self.assertEqual(run("delete", "--all", "--dry-run", environment=at)[1], "would delete 2 keys\n")
+
+            for delete in (lambda: run("delete", "--all", environment=at), lambda: run("revert", "--all", *to_empty, environment=at),
+                           lambda: self.assertIn("delete-all: deleted 1\n", run("batch", "delete-all", environment=at)[1]),
+                           lambda: run("txn", "then", "delete-all", "get", "key", environment=at),
+                           db.delete_all, lambda: db.batch([holdfast.op.delete_all()]), lambda: db.revert(all_keys=True, to=1)):
+                db.put("key", "")
+                delete()
+                self.assertEqual(db.count(), 0)
+            db.put("key", "")
+            _, screen = run_on_terminal("delete", "--all", env={**os.environ, **at})
+            self.assertRegex(screen, r"to undo: holdfast revert .*--to=\d+ --all\n")
 
 
 class Timeouts(unittest.TestCase):

@@ -51,6 +51,7 @@ static void call_all(struct holdfast *db, const struct holdfast_call *call)
         holdfast_touch(db, a, 1000, call),
         holdfast_delete(db, a, call),
         holdfast_delete_prefix(db, a, call),
+        holdfast_delete_all(db, call),
         holdfast_list(db, &range, call),
         holdfast_batch(db, &set, 1, call),
         holdfast_batch_json(db, holdfast_text("{\"operations\":[{\"type\":\"set\"}]}"), call),

@@ -24,7 +24,7 @@ PYTHON_CALLS = {
     "put": {"key": "a", "value": "1", "if_revision": 1, "ttl": 1, "lease": LEASE},
     "append": {"prefix": "a", "value": "1"}, "pop": {"prefix": "a"},
     "touch": {"key": "a", "ttl": 1, "if_revision": 1},
-    "delete": {"key": "a", "if_revision": 1}, "delete_prefix": {"prefix": "a"}, "add": {"key": "a"},
+    "delete": {"key": "a", "if_revision": 1}, "delete_prefix": {"prefix": "a"}, "delete_all": {}, "add": {"key": "a"},
     "list": {"prefix": "a", "start": "a", "end": "b", "limit": 1, "reverse": True, "keys_only": True, "revision": 1, "at": 1,
              "delimiter": "/", "match": "*"},
     "count": {"prefix": "a", "match": "*"}, "history": {"key": "a", "prefix": "a", "limit": 1, "keys_only": True},
