@@ -150,11 +150,24 @@ bool auth_has_role(const struct auth_token *token, struct slice role);
 
 /* ---- decisions */
 
-/* The roles of an identity. */
-struct auth_rights {
-    uint32_t n;
-    const struct auth_role *roles[TOKEN_ROLES_MAX];
+/* The keys from the beginning of one permission to the end of another. */
+struct auth_span {
+    const struct auth_permission *first, *last;
 };
+
+/* What the roles of an identity allow together.  An identity may have 1,024 permissions, and each
+ * step of a request is checked, so the permissions are sorted once and each check is a binary
+ * search.  Zeros: nothing is allowed. */
+struct auth_rights {
+    uint32_t areas;
+    struct auth_spans {
+        struct auth_span *at; /* in order; no two of them overlap or touch */
+        size_t n;
+    } read, write;
+};
+/* Borrows the roles until auth_rights_fini. */
+void auth_rights_init(struct auth_rights *rights, const struct auth_role *const *roles, uint32_t n);
+void auth_rights_fini(struct auth_rights *rights);
 
 bool auth_allows_key(const struct auth_rights *rights, enum auth_access access, struct slice key);
 /* All keys with this prefix. */
@@ -164,27 +177,15 @@ bool auth_allows_prefix(const struct auth_rights *rights, enum auth_access acces
  * cover it together. */
 bool auth_allows_range(const struct auth_rights *rights, enum auth_access access,
                        struct slice lower, struct slice upper);
-/* The access extends from `key` up to *end, excluded (size 0: no bound), and perhaps further.  *end
- * borrows `rights` or `buf`; `key` may be in `buf`.  False: `key` itself is not allowed. */
+/* The access extends from `key` up to *end, excluded (size 0: no bound).  *end borrows `rights`
+ * or `buf`; `key` may be in `buf`.  False: `key` itself is not allowed. */
 bool auth_allows_from(const struct auth_rights *rights, enum auth_access access, struct slice key,
                       unsigned char buf[KEY_SIZE_MAX + 1], struct slice *end);
-/* Narrows a range to its first readable part, or its last if `backward`.  The next part may be
- * adjacent.  The bounds may then borrow `rights` or `buf`.  False: no key in it is readable. */
+/* Narrows a range to its first readable part, or its last if `backward`.  The bounds may then
+ * borrow `rights` or `buf`.  False: no key in it is readable. */
 bool auth_narrow_to_readable(const struct auth_rights *rights, bool backward,
                              unsigned char buf[KEY_SIZE_MAX + 1], struct slice *lower,
                              struct slice *upper);
-
-/* The keys with one kind of access, as sorted ranges that do not touch.  Borrows the roles. */
-struct auth_index {
-    size_t n;
-    /* A range extends from the beginning of one permission to the end of another. */
-    const struct auth_permission *first[TOKEN_ROLES_MAX * ROLE_PERMISSIONS_MAX],
-        *last[TOKEN_ROLES_MAX * ROLE_PERMISSIONS_MAX];
-};
-void auth_index_init(struct auth_index *index, const struct auth_rights *rights,
-                     enum auth_access access);
-/* As auth_allows_range, by a binary search.  For one key, pass it as both bounds. */
-bool auth_index_allows(const struct auth_index *index, struct slice lower, struct slice upper);
 
 /* All of these areas. */
 bool auth_allows_areas(const struct auth_rights *rights, uint32_t areas);

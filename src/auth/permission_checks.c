@@ -4,6 +4,8 @@
  * the order of roles and permissions does not matter. */
 #include <holdfast/auth.h>
 
+#include <holdfast/panic.h>
+
 #include <stdlib.h>
 
 bool auth_same_digest(const unsigned char a[AUTH_DIGEST_SIZE],
@@ -16,43 +18,14 @@ bool auth_same_digest(const unsigned char a[AUTH_DIGEST_SIZE],
     return difference == 0;
 }
 
-static bool is_within(struct slice lower, struct slice upper, struct slice key)
-{
-    return slice_compare(key, lower) >= 0 && (upper.size == 0 || slice_compare(key, upper) < 0);
-}
+/* ---- sorting the permissions into spans */
 
-static bool covers_key(const struct auth_permission *permission, enum auth_access access,
-                       struct slice key)
+static bool grants_keys(const struct auth_permission *permission, enum auth_access access)
 {
     enum auth_access too_little = access == ACCESS_READ ? ACCESS_WRITE_ONLY : ACCESS_READ;
     if (permission->scope == GRANT_ADMIN || permission->access == too_little)
         return false;
-    if (permission->scope == GRANT_RANGE)
-        return is_within(permission->key, permission->end, key);
-    return permission->scope == GRANT_PREFIX ? slice_has_prefix(key, permission->key)
-                                             : slice_equal(key, permission->key);
-}
-
-static const struct auth_permission *find_covering(const struct auth_rights *rights,
-                                                   enum auth_access access, struct slice key)
-{
-    for (uint32_t i = 0; i < rights->n; i++)
-        for (uint32_t j = 0; j < rights->roles[i]->n; j++)
-            if (covers_key(&rights->roles[i]->permissions[j], access, key))
-                return &rights->roles[i]->permissions[j];
-    return NULL;
-}
-
-bool auth_allows_key(const struct auth_rights *rights, enum auth_access access, struct slice key)
-{
-    return find_covering(rights, access, key) != NULL;
-}
-
-bool auth_allows_prefix(const struct auth_rights *rights, enum auth_access access,
-                        struct slice prefix)
-{
-    unsigned char end[KEY_SIZE_MAX];
-    return auth_allows_range(rights, access, prefix, slice_prefix_end(prefix, end));
+    return permission->scope != GRANT_RANGE || !auth_covers_no_key(permission);
 }
 
 /* The first key after those that the permission covers; size 0: there is none. */
@@ -66,109 +39,165 @@ static struct slice end_of(const struct auth_permission *permission, unsigned ch
     return slice_of(buf, permission->key.size + 1);
 }
 
+/* Whether the span extends at least up to `upper`, excluded; size 0: no bound. */
+static bool reaches(const struct auth_span *span, struct slice upper)
+{
+    unsigned char buf[KEY_SIZE_MAX + 1];
+    struct slice end = end_of(span->last, buf);
+    return end.size == 0 || (upper.size > 0 && slice_compare(end, upper) >= 0);
+}
+
+static int by_first_key(const void *a, const void *b)
+{
+    const struct auth_span *x = a, *y = b;
+    return slice_compare(x->first->key, y->first->key);
+}
+
+/* Joins the sorted spans that overlap or touch, because adjacent permissions add up. */
+static void join_spans(struct auth_spans *spans)
+{
+    unsigned char buf[KEY_SIZE_MAX + 1];
+    size_t n = spans->n;
+    spans->n = 0;
+    for (size_t i = 0; i < n; i++) {
+        const struct auth_span next = spans->at[i];
+        struct auth_span *previous = i > 0 ? &spans->at[spans->n - 1] : NULL;
+        if (previous == NULL || (next.first->key.size > 0 && !reaches(previous, next.first->key)))
+            spans->at[spans->n++] = next;
+        else if (!reaches(previous, end_of(next.last, buf)))
+            previous->last = next.last;
+    }
+}
+
+static struct auth_spans spans_of(const struct auth_role *const *roles, uint32_t n_roles,
+                                  enum auth_access access)
+{
+    struct auth_span all[TOKEN_ROLES_MAX * ROLE_PERMISSIONS_MAX];
+    struct auth_spans spans = { all, 0 };
+    for (uint32_t i = 0; i < n_roles; i++)
+        for (uint32_t j = 0; j < roles[i]->n; j++) {
+            const struct auth_permission *permission = &roles[i]->permissions[j];
+            if (grants_keys(permission, access))
+                all[spans.n++] = (struct auth_span){ permission, permission };
+        }
+    if (spans.n == 0)
+        return (struct auth_spans){ 0 };
+    qsort(all, spans.n, sizeof all[0], by_first_key);
+    join_spans(&spans);
+    spans.at = memcpy(memory_new_array(spans.n, sizeof all[0]), all, spans.n * sizeof all[0]);
+    return spans;
+}
+
+void auth_rights_init(struct auth_rights *rights, const struct auth_role *const *roles, uint32_t n)
+{
+    ASSERT(n <= TOKEN_ROLES_MAX);
+    *rights = (struct auth_rights){ .read = spans_of(roles, n, ACCESS_READ),
+                                    .write = spans_of(roles, n, ACCESS_WRITE) };
+    for (uint32_t i = 0; i < n; i++)
+        for (uint32_t j = 0; j < roles[i]->n; j++)
+            rights->areas |= roles[i]->permissions[j].areas;
+}
+
+void auth_rights_fini(struct auth_rights *rights)
+{
+    free(rights->read.at);
+    free(rights->write.at);
+    *rights = (struct auth_rights){ 0 };
+}
+
+/* ---- checks */
+
+/* The number of spans that begin at or before `key`. */
+static size_t count_spans_up_to(const struct auth_spans *spans, struct slice key)
+{
+    size_t n = 0;
+    for (size_t beyond = spans->n; n < beyond;) {
+        size_t middle = (n + beyond) / 2;
+        if (slice_compare(spans->at[middle].first->key, key) <= 0)
+            n = middle + 1;
+        else
+            beyond = middle;
+    }
+    return n;
+}
+
+static bool ends_after(const struct auth_span *span, struct slice key)
+{
+    unsigned char buf[KEY_SIZE_MAX + 1];
+    struct slice end = end_of(span->last, buf);
+    return end.size == 0 || slice_compare(key, end) < 0;
+}
+
+/* The span that contains the key, or NULL. */
+static const struct auth_span *find_span(const struct auth_rights *rights, enum auth_access access,
+                                         struct slice key)
+{
+    const struct auth_spans *spans = access == ACCESS_READ ? &rights->read : &rights->write;
+    size_t n = count_spans_up_to(spans, key);
+    return n > 0 && ends_after(&spans->at[n - 1], key) ? &spans->at[n - 1] : NULL;
+}
+
+bool auth_allows_key(const struct auth_rights *rights, enum auth_access access, struct slice key)
+{
+    return find_span(rights, access, key) != NULL;
+}
+
+bool auth_allows_range(const struct auth_rights *rights, enum auth_access access,
+                       struct slice lower, struct slice upper)
+{
+    const struct auth_span *span = find_span(rights, access, lower);
+    return span != NULL && reaches(span, upper);
+}
+
+bool auth_allows_prefix(const struct auth_rights *rights, enum auth_access access,
+                        struct slice prefix)
+{
+    unsigned char end[KEY_SIZE_MAX];
+    return auth_allows_range(rights, access, prefix, slice_prefix_end(prefix, end));
+}
+
 bool auth_allows_from(const struct auth_rights *rights, enum auth_access access, struct slice key,
                       unsigned char buf[KEY_SIZE_MAX + 1], struct slice *end)
 {
-    const struct auth_permission *permission = find_covering(rights, access, key);
-    if (permission != NULL)
-        *end = end_of(permission, buf);
-    return permission != NULL;
+    const struct auth_span *span = find_span(rights, access, key);
+    if (span != NULL)
+        *end = end_of(span->last, buf);
+    return span != NULL;
+}
+
+/* The first span that has keys from `lower` on, or NULL. */
+static const struct auth_span *first_span_from(const struct auth_spans *spans, struct slice lower)
+{
+    size_t n = count_spans_up_to(spans, lower);
+    if (n > 0 && ends_after(&spans->at[n - 1], lower))
+        return &spans->at[n - 1];
+    return n < spans->n ? &spans->at[n] : NULL;
+}
+
+/* The last span that has keys before `upper` (size 0: no bound), or NULL. */
+static const struct auth_span *last_span_before(const struct auth_spans *spans, struct slice upper)
+{
+    size_t n = upper.size > 0 ? count_spans_up_to(spans, upper) : spans->n;
+    if (n > 0 && upper.size > 0 && slice_equal(spans->at[n - 1].first->key, upper))
+        n--;
+    return n > 0 ? &spans->at[n - 1] : NULL;
 }
 
 bool auth_narrow_to_readable(const struct auth_rights *rights, bool backward,
                              unsigned char buf[KEY_SIZE_MAX + 1], struct slice *lower,
                              struct slice *upper)
 {
-    const struct auth_permission *best = NULL;
-    unsigned char ends[2][KEY_SIZE_MAX + 1], *spare = ends[0]; /* the other may hold `best_to` */
-    struct slice best_to = { 0 };
-    for (uint32_t i = 0; i < rights->n; i++)
-        for (uint32_t j = 0; j < rights->roles[i]->n; j++) {
-            const struct auth_permission *p = &rights->roles[i]->permissions[j];
-            struct slice from = *lower, to = *upper;
-            if (!covers_key(p, ACCESS_READ, p->key) ||
-                !slice_narrow(&from, &to, p->key, end_of(p, spare)))
-                continue;
-            if (best != NULL && (backward ? to.size > 0 && is_within(slice_of(NULL, 0), best_to, to)
-                                          : slice_compare(p->key, best->key) >= 0))
-                continue;
-            best = p;
-            best_to = to;
-            spare = ends[spare == ends[0]];
-        }
-    return best != NULL && slice_narrow(lower, upper, best->key, end_of(best, buf));
-}
-
-static int by_first_key(const void *a, const void *b)
-{
-    const struct auth_permission *const *x = a, *const *y = b;
-    return slice_compare((*x)->key, (*y)->key);
-}
-
-static bool reaches(const struct auth_permission *permission, struct slice upper)
-{
-    unsigned char buf[KEY_SIZE_MAX + 1];
-    struct slice end = end_of(permission, buf);
-    return end.size == 0 || (upper.size > 0 && slice_compare(end, upper) >= 0);
-}
-
-/* Adjacent permissions add up.  Takes only those that matter for the given range. */
-static void build_index(struct auth_index *index, const struct auth_rights *rights,
-                        enum auth_access access, struct slice lower, struct slice upper)
-{
-    unsigned char buf[KEY_SIZE_MAX + 1];
-    size_t n = 0;
-    for (uint32_t i = 0; i < rights->n; i++)
-        for (uint32_t j = 0; j < rights->roles[i]->n; j++) {
-            const struct auth_permission *p = index->first[n] = &rights->roles[i]->permissions[j];
-            n += covers_key(p, access, is_within(lower, upper, p->key) ? p->key : lower);
-        }
-    qsort(index->first, n, sizeof index->first[0], by_first_key);
-    index->n = 0;
-    for (size_t i = 0; i < n; i++) {
-        const struct auth_permission *p = index->first[i];
-        if (i == 0 || (p->key.size > 0 && !reaches(index->last[index->n - 1], p->key))) {
-            index->first[index->n] = p;
-            index->last[index->n++] = p;
-        } else if (!reaches(index->last[index->n - 1], end_of(p, buf))) {
-            index->last[index->n - 1] = p;
-        }
-    }
-}
-
-void auth_index_init(struct auth_index *index, const struct auth_rights *rights,
-                     enum auth_access access)
-{
-    build_index(index, rights, access, slice_of(NULL, 0), slice_of(NULL, 0));
-}
-
-bool auth_index_allows(const struct auth_index *index, struct slice lower, struct slice upper)
-{
-    unsigned char buf[KEY_SIZE_MAX + 1];
-    size_t n = 0; /* the ranges that begin at or before `lower` */
-    for (size_t beyond = index->n; n < beyond;) {
-        size_t middle = (n + beyond) / 2;
-        if (slice_compare(index->first[middle]->key, lower) <= 0)
-            n = middle + 1;
-        else
-            beyond = middle;
-    }
-    return n > 0 && is_within(lower, end_of(index->last[n - 1], buf), lower) &&
-           reaches(index->last[n - 1], upper);
-}
-
-bool auth_allows_range(const struct auth_rights *rights, enum auth_access access,
-                       struct slice lower, struct slice upper)
-{
-    struct auth_index index;
-    build_index(&index, rights, access, lower, upper);
-    return auth_index_allows(&index, lower, upper);
+    const struct auth_span *span =
+        backward ? last_span_before(&rights->read, *upper) : first_span_from(&rights->read, *lower);
+    struct slice from = *lower, to = *upper;
+    if (span == NULL || !slice_narrow(&from, &to, span->first->key, end_of(span->last, buf)))
+        return false;
+    *lower = from;
+    *upper = to;
+    return true;
 }
 
 bool auth_allows_areas(const struct auth_rights *rights, uint32_t areas)
 {
-    for (uint32_t i = 0; i < rights->n; i++)
-        for (uint32_t j = 0; j < rights->roles[i]->n; j++)
-            areas &= ~rights->roles[i]->permissions[j].areas;
-    return areas == 0;
+    return (areas & ~rights->areas) == 0;
 }

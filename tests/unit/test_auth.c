@@ -8,7 +8,7 @@
 static struct auth_rights rights_of(const char *const *permissions)
 {
     static struct auth_role role;
-    struct auth_rights rights = { .n = 1, .roles = { &role } };
+    static struct auth_rights rights; /* valid until the next call */
     role = (struct auth_role){ .name = slice_text("role") };
     for (; *permissions != NULL; permissions++) {
         const char *text = *permissions;
@@ -18,6 +18,8 @@ static struct auth_rights rights_of(const char *const *permissions)
                                       .access = text[0] == 'w' ? ACCESS_WRITE : ACCESS_READ,
                                       .key = slice_text(text + 2 + key) };
     }
+    auth_rights_fini(&rights);
+    auth_rights_init(&rights, &(const struct auth_role *){ &role }, 1);
     return rights;
 }
 #define RIGHTS(...) rights_of((const char *const[]){ __VA_ARGS__, NULL })
@@ -77,15 +79,27 @@ static size_t list_keys(struct slice *keys, size_t n, struct slice prefix)
     return n;
 }
 
-START_TEST(a_range_and_the_index_allow_what_each_key_allows)
+/* The definition, without sorting or joining the permissions. */
+static bool any_permission_covers(const struct auth_role *role, enum auth_access access, struct slice key)
+{
+    for (const struct auth_permission *p = role->permissions; p < role->permissions + role->n; p++) {
+        bool covers = p->scope == GRANT_RANGE    ? kv_range_contains(p->key, p->end, key)
+                      : p->scope == GRANT_PREFIX ? slice_has_prefix(key, p->key)
+                                                 : slice_equal(key, p->key);
+        if (covers && p->access != (access == ACCESS_READ ? ACCESS_WRITE_ONLY : ACCESS_READ))
+            return true;
+    }
+    return false;
+}
+
+START_TEST(the_rights_allow_what_any_permission_allows)
 {
     static struct auth_role role = { .n = 6 };
     static const enum auth_scope scopes[] = { GRANT_KEY, GRANT_PREFIX, GRANT_RANGE };
-    const struct auth_rights rights = { .n = 1, .roles = { &role } };
+    struct auth_rights rights;
     struct slice keys[85], named[85];
     size_t n = list_keys(keys, 0, slice_text("")), n_named = 0;
     unsigned seed = 1, allowed = 0;
-    struct auth_index index;
     for (size_t i = 0; i < n; i++) /* a permission must not end where only longer keys would show it */
         if (keys[i].size < 3 && (keys[i].size == 0 || memchr(keys[i].data, 2, keys[i].size) == NULL))
             named[n_named++] = keys[i];
@@ -94,19 +108,20 @@ START_TEST(a_range_and_the_index_allow_what_each_key_allows)
         for (uint32_t i = 0; i < role.n; i++)
             role.permissions[i] = (struct auth_permission){ .scope = scopes[rand_r(&seed) % 3], .access = 1 + (unsigned)rand_r(&seed) % 3,
                 .key = named[(size_t)rand_r(&seed) % n_named], .end = named[(size_t)rand_r(&seed) % n_named] };
-        auth_index_init(&index, &rights, access);
+        auth_rights_init(&rights, &(const struct auth_role *){ &role }, 1);
         for (size_t from = 1; from < n; from++) {
-            bool all = auth_allows_key(&rights, access, keys[from]);
-            if (auth_index_allows(&index, keys[from], keys[from]) != all)
-                ck_abort_msg("round %d: the index is wrong for key %zu", round, from);
+            bool all = any_permission_covers(&role, access, keys[from]);
+            if (auth_allows_key(&rights, access, keys[from]) != all)
+                ck_abort_msg("round %d: the rights are wrong for key %zu", round, from);
             for (size_t to = from + 1; to <= n && to < from + 24; to++) {
                 struct slice upper = to < n ? keys[to] : slice_text("");
-                all = all && auth_allows_key(&rights, access, keys[to - 1]);
+                all = all && any_permission_covers(&role, access, keys[to - 1]);
                 allowed += all;
-                if (auth_index_allows(&index, keys[from], upper) != all || auth_allows_range(&rights, access, keys[from], upper) != all)
+                if (auth_allows_range(&rights, access, keys[from], upper) != all)
                     ck_abort_msg("round %d: keys %zu to %zu should be %s", round, from, to, all ? "allowed" : "refused");
             }
         }
+        auth_rights_fini(&rights);
     }
     ck_assert_uint_gt(allowed, 10000);
 }
@@ -114,10 +129,11 @@ END_TEST
 
 START_TEST(the_root_role_may_do_everything)
 {
-    struct auth_rights rights = { .n = 1, .roles = { auth_root_role() } };
+    struct auth_rights rights;
+    auth_rights_init(&rights, &(const struct auth_role *){ auth_root_role() }, 1);
     ck_assert(auth_allows_prefix(&rights, ACCESS_WRITE, slice_text("")));
     ck_assert(auth_allows_areas(&rights, AREA_ALL));
-    rights.n = 0;
+    auth_rights_fini(&rights);
     ck_assert(!auth_allows_key(&rights, ACCESS_READ, slice_text("a")) && auth_allows_areas(&rights, 0));
 }
 END_TEST
@@ -224,7 +240,7 @@ int main(void)
 {
     const TTest *const tests[] = {
         permissions_cover_keys_and_prefixes, a_range_may_be_covered_by_several_permissions,
-        a_range_and_the_index_allow_what_each_key_allows, the_root_role_may_do_everything,
+        the_rights_allow_what_any_permission_allows, the_root_role_may_do_everything,
         the_missing_permission_is_described, role_and_token_names_are_validated, auth_commands_round_trip_and_invalid_ones_are_refused,
         an_identity_cannot_impersonate_another_or_a_member,
     };

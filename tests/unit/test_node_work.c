@@ -483,7 +483,7 @@ START_TEST(the_slowest_pattern_is_matched_in_slices)
 }
 END_TEST
 
-/* Each permission is a leap, and each leap examines all permissions. */
+/* Each permission is a leap. */
 START_TEST(a_level_visits_only_what_the_most_permissions_allow)
 {
     enum { PERMISSIONS = TOKEN_ROLES_MAX * ROLE_PERMISSIONS_MAX };
@@ -493,7 +493,7 @@ START_TEST(a_level_visits_only_what_the_most_permissions_allow)
     struct op op = { .type = OP_LIST,
                      .credential = { CREDENTIAL_CERTIFICATE, .name = "user" },
                      .list.query = { .delimiter = slice_text("/"), .count_only = true } };
-    ck_assert_uint_ge(read_all(&op), PERMISSIONS * PERMISSIONS / WORK_PER_ITERATION);
+    read_all(&op);
     ck_assert_uint_eq(op.list.page.n, PERMISSIONS);
     ck_assert_uint_le(work, PERMISSIONS * 3 * SEARCH);
     op_clear(&op);

@@ -230,8 +230,10 @@ static void continue_read(struct world *world, struct replica *replica,
         more = read_step(&slot->read, &world->model, sm, budget(world, replica));
     while (more && hurries);
     seen.reads_compacted += slot->read.compacted && slot->read.steps > 1;
-    if (!more)
-        read_clear(&slot->read);
+    if (more)
+        return;
+    read_clear(&slot->read);
+    auth_rights_fini(&slot->rights);
 }
 
 static void begin_read(struct world *world, struct replica *replica, struct read_in_progress *slot,
@@ -254,7 +256,6 @@ static struct slice random_pattern(struct world *world, unsigned char *buf)
 static void choose_rights(struct world *world, struct read_in_progress *slot)
 {
     static const enum auth_scope scopes[] = { GRANT_KEY, GRANT_PREFIX, GRANT_RANGE };
-    slot->rights = (struct auth_rights){ 1, { &slot->role } };
     slot->role.n = (uint32_t)random_below(&world->random, 7);
     for (uint32_t i = 0; i < slot->role.n; i++) {
         struct auth_permission *p = &slot->role.permissions[i];
@@ -264,6 +265,7 @@ static void choose_rights(struct world *world, struct read_in_progress *slot)
         if (p->scope == GRANT_RANGE)
             p->end = random_bound(&world->random);
     }
+    auth_rights_init(&slot->rights, &(const struct auth_role *){ &slot->role }, 1);
 }
 
 /* A pattern, a delimiter and a reader, each at times. */

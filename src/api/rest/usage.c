@@ -23,6 +23,7 @@ static void clear_usage(void *ctx)
 {
     struct usage *usage = ctx;
     prefix_tally_fini(&usage->tally);
+    auth_rights_fini(&usage->rights);
     auth_list_clear(&usage->encoded);
     free(usage->roles);
 }
@@ -120,16 +121,19 @@ static void on_page(struct call *call)
 /* Takes what `own` holds.  It has no token if the caller may do everything. */
 static void take_rights(struct usage *usage, struct auth_list *own)
 {
+    const struct auth_role *roles[TOKEN_ROLES_MAX] = { auth_root_role() };
     struct auth_token token;
     if (own->n_tokens == 0 || (token_decode(blob_slice(own->tokens[0]), &token) &&
                                auth_has_role(&token, slice_text(AUTH_ROOT)))) {
-        usage->rights = (struct auth_rights){ 1, { auth_root_role() } };
+        auth_rights_init(&usage->rights, roles, 1);
         return;
     }
     usage->roles = memory_new_array(own->n_roles, sizeof *usage->roles);
+    uint32_t n = 0;
     for (uint32_t i = 0; i < own->n_roles; i++)
         if (role_decode(blob_slice(own->roles[i]), &usage->roles[i]))
-            usage->rights.roles[usage->rights.n++] = &usage->roles[i];
+            roles[n++] = &usage->roles[i];
+    auth_rights_init(&usage->rights, roles, n);
     usage->encoded = *own;
     *own = (struct auth_list){ 0 };
 }

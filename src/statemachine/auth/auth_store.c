@@ -25,6 +25,8 @@ struct role {
 struct token {
     struct blob *row;
     struct auth_token token;
+    bool has_rights;           /* they are computed at the first use, see rights_of */
+    struct auth_rights rights; /* borrows the token's roles */
 };
 
 struct identities {
@@ -218,8 +220,23 @@ static void free_role(struct role *role)
     free(role);
 }
 
+/* Must be called before one of the token's roles is freed, and when its list of roles changes. */
+static void forget_rights(struct token *token)
+{
+    auth_rights_fini(&token->rights);
+    token->has_rights = false;
+}
+
+static void forget_rights_from_role(struct identities *all, struct slice role)
+{
+    for (uint32_t i = 0; i < all->n_tokens; i++)
+        if (all->tokens[i]->has_rights && auth_has_role(&all->tokens[i]->token, role))
+            forget_rights(all->tokens[i]);
+}
+
 static void free_token(struct token *token)
 {
+    forget_rights(token);
     blob_unref(token->row);
     free(token);
 }
@@ -236,10 +253,12 @@ static bool keep_role(struct identities *all, struct slice row)
         free_role(role);
         return false;
     }
-    if (found)
+    if (found) {
+        forget_rights_from_role(all, role->role.name);
         free_role(all->roles[i]);
-    else
+    } else {
         memmove(&all->roles[i + 1], &all->roles[i], (all->n_roles++ - i) * sizeof all->roles[0]);
+    }
     all->roles[i] = role;
     return true;
 }
@@ -314,6 +333,7 @@ static enum err edit_token(struct statemachine *sm, struct token *token,
     struct blob *row = command_encode_token(&edited);
     ASSERT(row != NULL); /* a valid edit keeps it valid */
     delete_row(sm, token_key(edited.id, key), token->row);
+    forget_rights(token);
     blob_unref(token->row);
     token->row = row;
     bool valid = token_decode(blob_slice(row), &token->token);
@@ -507,13 +527,16 @@ void auth_store_apply(struct statemachine *sm, const struct record *entry,
 
 /* ---- permission checks */
 
-static void fill_identity(const struct identities *all, const struct auth_token *token,
-                          struct auth_identity *out)
+static const struct auth_rights *rights_of(const struct identities *all, struct token *token)
 {
-    out->token = token;
-    out->rights.n = 0;
-    for (uint32_t i = 0; i < token->n_roles; i++)
-        out->rights.roles[out->rights.n++] = find_role(all, token->roles[i]);
+    const struct auth_role *roles[TOKEN_ROLES_MAX];
+    if (token->has_rights)
+        return &token->rights;
+    for (uint32_t i = 0; i < token->token.n_roles; i++)
+        roles[i] = find_role(all, token->token.roles[i]);
+    auth_rights_init(&token->rights, roles, token->token.n_roles);
+    token->has_rights = true;
+    return &token->rights;
 }
 
 bool statemachine_identify(const struct statemachine *sm, const struct credential *credential,
@@ -522,7 +545,7 @@ bool statemachine_identify(const struct statemachine *sm, const struct credentia
     static const struct token no_token;
     const struct identities *all = sm->identities;
     struct slice name = slice_text(credential->name);
-    const struct token *token;
+    struct token *token;
     bool valid;
     if (credential->kind == CREDENTIAL_CERTIFICATE) {
         token = token_by_name(all, name);
@@ -538,7 +561,7 @@ bool statemachine_identify(const struct statemachine *sm, const struct credentia
     }
     if (!valid || has_expired(&token->token, all->clock_ms))
         return false;
-    fill_identity(all, &token->token, out);
+    *out = (struct auth_identity){ &token->token, *rights_of(all, token) };
     return true;
 }
 
@@ -550,11 +573,8 @@ const unsigned char *statemachine_token_digest(const struct statemachine *sm, ui
 
 void auth_store_rights(const struct statemachine *sm, uint64_t token, struct auth_rights *out)
 {
-    struct auth_identity identity = { 0 };
-    const struct token *found = token_by_id(sm->identities, token);
-    if (found != NULL)
-        fill_identity(sm->identities, &found->token, &identity);
-    *out = identity.rights;
+    struct token *found = token_by_id(sm->identities, token);
+    *out = found != NULL ? *rights_of(sm->identities, found) : (struct auth_rights){ 0 };
 }
 
 bool statemachine_admits(const struct statemachine *sm, const struct command *command)
@@ -569,31 +589,16 @@ bool statemachine_admits(const struct statemachine *sm, const struct command *co
     return command->generation == GENERATION_ANY || command->generation == token->token.generation;
 }
 
-/* A long program searches an index of the permissions, so it does not cost steps times permissions.
- * For a short one, sorting them would cost more than it saves. */
-enum { INDEXED_STEPS_MIN = 16 };
-
-struct program_rights {
-    const struct auth_rights *all;
-    bool is_indexed;
-    struct auth_index read, write;
-};
-
-static bool may_access(const struct program_rights *rights, enum auth_access access,
+static bool may_access(const struct auth_rights *rights, enum auth_access access,
                        const struct kv_op *op)
 {
-    unsigned char buf[KEY_SIZE_MAX];
-    struct slice upper = op->scope == SCOPE_PREFIX  ? slice_prefix_end(op->key, buf)
-                         : op->scope == SCOPE_RANGE ? op->end
-                                                    : op->key;
-    if (rights->is_indexed)
-        return auth_index_allows(access == ACCESS_READ ? &rights->read : &rights->write, op->key,
-                                 upper);
-    return op->scope == SCOPE_KEY ? auth_allows_key(rights->all, access, op->key)
-                                  : auth_allows_range(rights->all, access, op->key, upper);
+    if (op->scope == SCOPE_KEY)
+        return auth_allows_key(rights, access, op->key);
+    return op->scope == SCOPE_PREFIX ? auth_allows_prefix(rights, access, op->key)
+                                     : auth_allows_range(rights, access, op->key, op->end);
 }
 
-static bool may_op(const struct program_rights *rights, const struct kv_op *op)
+static bool may_op(const struct auth_rights *rights, const struct kv_op *op)
 {
     bool writes = kv_op_writes(op) || op->type == KV_REVERT; /* a preview foresees the refusal */
     if (op->type == KV_SKIP)
@@ -609,18 +614,11 @@ static bool may_op(const struct program_rights *rights, const struct kv_op *op)
 }
 
 /* Checks the comparisons and both branches: the branch taken reveals what the keys hold. */
-static enum err authorize_program(const struct auth_rights *all, const struct command *command,
+static enum err authorize_program(const struct auth_rights *rights, const struct command *command,
                                   uint32_t *failed_op)
 {
-    struct program_rights rights; /* too large to zero for every put */
-    rights.all = all;
-    rights.is_indexed = command->n >= INDEXED_STEPS_MIN;
-    if (rights.is_indexed) {
-        auth_index_init(&rights.read, all, ACCESS_READ);
-        auth_index_init(&rights.write, all, ACCESS_WRITE);
-    }
     for (uint32_t i = 0; i < command->n; i++) {
-        if (may_op(&rights, &command->ops[i]))
+        if (may_op(rights, &command->ops[i]))
             continue;
         *failed_op = i;
         return ERR_FORBIDDEN;
@@ -639,27 +637,26 @@ enum err auth_store_authorize(const struct statemachine *sm, uint64_t time_ms,
                               const struct command *command, uint32_t *failed_op)
 {
     const struct identities *all = sm->identities;
-    struct auth_identity identity;
-    const struct token *token = token_by_id(all, command->as);
+    struct token *token = token_by_id(all, command->as);
     if (token == NULL || has_expired(&token->token, max_u64(all->clock_ms, time_ms)))
         return ERR_UNAUTHENTICATED;
-    fill_identity(all, &token->token, &identity);
+    const struct auth_rights *rights = rights_of(all, token);
     if (command->type == COMMAND_SET_LEASE || command->type == COMMAND_END_LEASE)
         return OK;
     if (command->type == COMMAND_JUMP || command->type == COMMAND_LIMITS)
         return ERR_FORBIDDEN;
     if (command->type == COMMAND_BACKUP_VERIFIED)
-        return auth_allows_areas(&identity.rights, AREA_BACKUP) ? OK : ERR_FORBIDDEN;
+        return auth_allows_areas(rights, AREA_BACKUP) ? OK : ERR_FORBIDDEN;
     if (command->type == COMMAND_IMPORT)
-        return auth_allows_areas(&identity.rights, AREA_OPERATE) &&
-                       auth_allows_prefix(&identity.rights, ACCESS_WRITE, NO_ROW)
+        return auth_allows_areas(rights, AREA_OPERATE) &&
+                       auth_allows_prefix(rights, ACCESS_WRITE, NO_ROW)
                    ? OK
                    : ERR_FORBIDDEN;
     if (command->type == COMMAND_COMPACT)
-        return auth_allows_areas(&identity.rights, AREA_OPERATE) ? OK : ERR_FORBIDDEN;
+        return auth_allows_areas(rights, AREA_OPERATE) ? OK : ERR_FORBIDDEN;
     if (command->type != COMMAND_PROGRAM)
-        return auth_allows_areas(&identity.rights, AREA_AUTH) ? OK : ERR_FORBIDDEN;
-    return authorize_program(&identity.rights, command, failed_op);
+        return auth_allows_areas(rights, AREA_AUTH) ? OK : ERR_FORBIDDEN;
+    return authorize_program(rights, command, failed_op);
 }
 
 /* ---- listing */

@@ -262,7 +262,7 @@ static enum err seek_key(struct statemachine *sm, uint64_t id, struct slice *key
     return err;
 }
 
-/* Skips all keys that one permission covers, so the cost does not grow with their number. */
+/* Skips all keys that adjacent permissions cover, so the cost does not grow with their number. */
 enum err leases_authorize(struct statemachine *sm, uint64_t id, uint64_t token,
                           enum auth_access access, uint64_t *work, int64_t *read_left)
 {
@@ -273,9 +273,7 @@ enum err leases_authorize(struct statemachine *sm, uint64_t id, uint64_t token,
         return OK;
     auth_store_rights(sm, token, &rights);
     do {
-        uint64_t amount = WORK_LOOKUP + key_extra_work(key);
-        for (uint32_t i = 0; i < rights.n; i++)
-            amount += rights.roles[i]->n;
+        uint64_t amount = WORK_LOOKUP + WORK_PERMISSION + key_extra_work(key);
         work_spend(work, amount);
         if ((*read_left -= (int64_t)amount) < 0)
             return ERR_TOO_LARGE;

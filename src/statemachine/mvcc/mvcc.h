@@ -68,6 +68,7 @@ enum {
     WORK_ITEM = 3,                  /* to verify, decode and copy an index row */
     WORK_CHANGE = 4,                /* to step to a change and decode it */
     WORK_LOOKUP = 16,               /* one search in a table */
+    WORK_PERMISSION = 8,            /* to find a key in the permissions of an identity */
     WORK_READ_BYTES = 256,          /* verified and copied in one unit */
     WORK_MATCH_STEPS = 16,          /* steps of pattern_matches in one unit */
     WORK_SEGMENT = 4 * WORK_LOOKUP, /* to enter one segment of a long key, and to leave it */

@@ -294,10 +294,7 @@ static bool find_rest(struct listing *listing, unsigned char *buf, struct walk_r
         return false;
     if (reader == NULL)
         return true;
-    for (uint32_t i = 0; i < reader->n; i++)
-        for (uint32_t j = 0; j < reader->roles[i]->n; j++)
-            work_spend(listing->work,
-                       1 + reader->roles[i]->permissions[j].key.size / WORK_READ_BYTES);
+    work_spend(listing->work, WORK_PERMISSION);
     return auth_narrow_to_readable(reader, range->backward, buf, &range->lower, &range->upper);
 }
 
