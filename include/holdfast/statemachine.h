@@ -155,6 +155,21 @@ void statemachine_prefetch(struct statemachine *sm, const struct record *entry, 
 MUST_CHECK enum err statemachine_get(struct statemachine *sm, struct kv_position view,
                                      struct slice key, size_t value_max, struct kv_item *out,
                                      struct blob **buffer);
+/* The units that reads of rows have cost so far.  statemachine_get and statemachine_resolve cannot
+ * pause, and so take no budget; their cost is the growth of this number. */
+uint64_t statemachine_rows_work(const struct statemachine *sm);
+
+/* What a list's `filter` decides for one key. */
+enum list_choice {
+    LIST_ADD,
+    LIST_SKIP,
+    LIST_STOP, /* skips the key, and completes the list without looking at another */
+};
+struct version;
+/* Sees each key before its value is read.  *choice is LIST_ADD at first.  An error ends the list.
+ */
+typedef enum err list_filter_fn(const void *arg, struct slice key, struct version *version,
+                                enum list_choice *choice);
 
 struct list_query {
     struct slice start;  /* first key, included; size 0: from the beginning */
@@ -168,15 +183,15 @@ struct list_query {
     struct slice delimiter;
     const struct auth_rights *reader; /* only keys that it may read are visited; NULL: all */
     bool descending;
-    bool keys_only;     /* items come without value; reads only the index */
-    bool count_only;    /* no items, just the count of all; the limits below do not apply */
-    bool changed_only;  /* with `keys_only`: instead of the view's keys, those that have been
-                         * put or deleted after it.  Only `key` is set in the items */
-    bool locks_only;    /* only keys NAME/LEASE whose lease exists (lock_key.h); replaces `hides` */
-    uint32_t limit;     /* of items; 0: none */
-    uint32_t bytes_max; /* of the encoded items, but there is at least one; 0: PAGE_BYTES_MAX */
-    uint64_t value_max; /* ERR_TOO_LARGE instead of reading a larger value; 0: no limit */
-    bool (*hides)(const void *arg, struct slice key, uint64_t revision); /* a filter, or NULL */
+    bool keys_only;    /* items come without value; reads only the index */
+    bool count_only;   /* no items, just the count of all; the limits below do not apply */
+    bool changed_only; /* with `keys_only`: instead of the view's keys, those that have been
+                        * put or deleted after it.  Only `key` is set in the items */
+    bool locks_only;   /* only keys NAME/LEASE whose lease exists (lock_key.h); replaces `filter` */
+    uint32_t limit;    /* of items; 0: none */
+    uint32_t bytes_max;     /* of the encoded items, but there is at least one; 0: PAGE_BYTES_MAX */
+    uint64_t value_max;     /* ERR_TOO_LARGE instead of reading a larger value; 0: no limit */
+    list_filter_fn *filter; /* or NULL */
     const void *arg;
 }; /* slices have at most KEY_SIZE_MAX bytes, `end` one more (ASSERT) */
 

@@ -12,7 +12,6 @@ enum {
      * refused. */
     OVERDRAFT_BYTES = 512 * 1024,
     SHORT_PROGRAM_OPS = 8,
-    RESULT_HEAD_BYTES = 64, /* of a stored result, and of each operation's part in it, at most */
 };
 
 /* ---- what a command costs */

@@ -66,10 +66,12 @@ void statemachine_prefetch(struct statemachine *sm, const struct record *entry, 
     tables_end_read(tables);
 }
 
-static bool is_not_lock_key(const void *sm, struct slice key, uint64_t revision)
+static enum err skip_unless_lock_key(const void *sm, struct slice key, struct version *version,
+                                     enum list_choice *choice)
 {
-    (void)revision;
-    return !leases_is_lock_key(sm, key);
+    (void)version;
+    *choice = leases_is_lock_key(sm, key) ? LIST_ADD : LIST_SKIP;
+    return OK;
 }
 
 enum err statemachine_list(struct statemachine *sm, struct kv_position view,
@@ -78,7 +80,7 @@ enum err statemachine_list(struct statemachine *sm, struct kv_position view,
 {
     struct list_query filtered = *query;
     if (query->locks_only) {
-        filtered.hides = is_not_lock_key;
+        filtered.filter = skip_unless_lock_key;
         filtered.arg = sm;
     }
     return end_read(sm, mvcc_list(&sm->mvcc, view, &filtered, result, work));

@@ -429,11 +429,21 @@ static void work_limits(void)
 {
     struct kv_op guard = { .type = KV_GUARD, .scope = SCOPE_PREFIX, .key = slice_text("k"), .aspect = ASPECT_VERSION,
                            .relation = RELATION_GT };
-    put_many("k", 0, 1025, 0, 0);
+    put_many("k", 0, 1020, 0, 0);
     run.cost = NOT_EXPENSIVE;
-    for (uint32_t keys = 1025; keys < 1035; keys++) {
+    for (uint32_t keys = 1020; keys < 1035; keys++) {
         put_many("k", keys, keys + 1, 0, 0);
         run_op(guard);
+    }
+    for (uint64_t limit = 200; limit < 210; limit++)
+        run_op((struct kv_op){ .type = KV_GET, .scope = SCOPE_PREFIX, .key = slice_text("k"), .number = limit });
+    for (size_t size = 64 * KIB; size < 64 * KIB + 128; size += 8) { /* the retry of a large result */
+        const struct idempotency retry = { .key = numbered("large", size, 0), .window_ms = 60000 };
+        run_op((struct kv_op){ .type = KV_SET, .key = slice_text("v"), .value = bytes(size) });
+        run.cost = EXPENSIVE_RESULTS;
+        run_command(idempotent(retry, program_of(op_get("v"))));
+        run.cost = NOT_EXPENSIVE;
+        run_command(idempotent(retry, program_of(op_get("v"))));
     }
     for (size_t size = 64 * KIB - 10; size < 64 * KIB + 2; size++) {
         run_op((struct kv_op){ .type = KV_SET, .key = slice_text("v"), .value = bytes(size) });

@@ -176,6 +176,20 @@ START_TEST(counts_numbers_and_claims_end_at_the_limit)
 }
 END_TEST
 
+/* An ordinary entry may count little, so it must not read more than it counts. */
+START_TEST(a_comparison_reads_no_key_after_the_one_that_decides_it)
+{
+    struct kv_op guards[] = { guard(SCOPE_PREFIX, ASPECT_COUNT), guard(SCOPE_PREFIX, ASPECT_VERSION),
+                              guard(SCOPE_PREFIX, ASPECT_VALUE) };
+    guards[1].relation = guards[2].relation = RELATION_LT;
+    start();
+    fill(BATCH_OPS_PORTABLE, 0);
+    for (int i = 0; i < 3; i++) /* one search for the key, and one for its value */
+        EXPECT_WRITE(repeat(op_set("x", ""), guards[i], RANGES), OK, (RANGES + 2) * 2 * SEARCH);
+    one_node_free(one);
+}
+END_TEST
+
 START_TEST(the_longest_programs_cost_in_proportion_to_their_steps)
 {
     const struct kv_op append = { KV_APPEND, SCOPE_PREFIX, .key = slice_text("q") };
@@ -539,6 +553,7 @@ int main(void)
         comparisons_and_lists_of_many_keys_end_at_a_limit,
         comparisons_of_the_largest_value_end_at_the_limit,
         counts_numbers_and_claims_end_at_the_limit,
+        a_comparison_reads_no_key_after_the_one_that_decides_it,
         the_longest_programs_cost_in_proportion_to_their_steps,
         deleted_keys_are_not_visited_for_each_range,
         reverts_and_revocations_cost_in_proportion_to_their_keys,

@@ -336,7 +336,7 @@ END_TEST
 
 START_TEST(compared_keys_are_limited)
 {
-    enum { GUARDS = 250, KEYS = PROGRAM_READ_MAX / GUARDS / 4 };
+    enum { GUARDS = 250, SEARCH = 16, KEYS = (PROGRAM_READ_MAX / GUARDS - SEARCH) / 4 };
     struct machine m;
     struct kv_op ops[GUARDS];
     machine_init(&m);

@@ -123,11 +123,9 @@ static enum err prefetch_values(struct listing *listing, struct slice key)
                                 query->limit >= n ? MIN(n, query->limit - n) : n, listing->work);
 }
 
-static enum err add_item(struct listing *listing, struct slice key, struct version *version)
+static enum err add_to_page(struct listing *listing, struct slice key, struct version *version)
 {
     const struct list_query *query = listing->query;
-    if (query->hides != NULL && query->hides(query->arg, key, version->row.at.revision))
-        return OK;
     bool with_value = !query->keys_only;
     size_t size = KV_ITEM_OVERHEAD + key.size + (with_value ? version->row.value_size : 0);
     if (is_full(listing, size)) {
@@ -143,10 +141,25 @@ static enum err add_item(struct listing *listing, struct slice key, struct versi
         return err;
     const struct kv_item item = version_item(key, version, with_value);
     kv_page_add(&listing->result->items, &item);
+    work_spend(listing->work, item.value.size / WORK_READ_BYTES);
     tables_release(&listing->mvcc->tables, mark);
     listing->result->n++;
-    work_spend(listing->work, WORK_ITEM + key.size / WORK_READ_BYTES);
     return listing->mvcc->tables.store->waited_us > waited_us ? prefetch_values(listing, key) : OK;
+}
+
+static enum err add_item(struct listing *listing, struct slice key, struct version *version)
+{
+    const struct list_query *query = listing->query;
+    enum list_choice choice = LIST_ADD;
+    if (query->filter == NULL)
+        return add_to_page(listing, key, version);
+    size_t mark = tables_mark(&listing->mvcc->tables);
+    enum err err = query->filter(query->arg, key, version, &choice);
+    if (err == OK && choice == LIST_ADD)
+        return add_to_page(listing, key, version);
+    tables_release(&listing->mvcc->tables, mark); /* the filter may have read the value */
+    listing->result->complete = choice == LIST_STOP;
+    return err;
 }
 
 /* A doomed key counts as deleted already. */
@@ -201,6 +214,7 @@ static enum err visit(struct listing *listing, const struct walk *walk)
     if (walk->key.size > KEY_SIZE_MAX || !(is_live ? index_row_decode(walk->row, &version.row)
                                                    : position_decode(walk->row, &version.row.at)))
         return ERR_CORRUPT;
+    work_spend(listing->work, WORK_ITEM + walk->key.size / WORK_READ_BYTES);
     if (mvcc_has_doomed_lease(listing->mvcc, listing->view, &version.row))
         return OK;
     if (listing->query->changed_only)

@@ -1,7 +1,8 @@
 /* steps.c - sets, adds, deletes, gets and guards, on a key or a range; touches, appends and pops.
  *
- * Ranges are read from the range engine, a page at a time.  Limits count only what every node sees
- * alike: live keys and their values, not the work, which depends on flushes and sweeps. */
+ * Limits count only what every node sees alike: live keys and their values, not the work, which
+ * depends on flushes and sweeps.  The range engine passes each key that it visits to a filter in
+ * this file, which counts the key and may end the range.  So no step reads ahead of its count. */
 #include "steps.h"
 
 #include <holdfast/arithmetic.h>
@@ -12,8 +13,8 @@
 
 enum {
     INTEGER_TEXT_MAX = 20,
-    INLINE_BYTES_MAX = 64 * 1024, /* of results; further gets are deferred, or expensive */
-    WORK_COPY_BYTES = 16,         /* written and flushed in one unit */
+    STEPS_PER_UNIT = 2,   /* of the program, that a trial compares with a deleted range */
+    WORK_COPY_BYTES = 16, /* written and flushed in one unit */
 };
 
 /* ---- integers and comparisons */
@@ -119,32 +120,31 @@ static enum err count_read(const struct step *step, uint64_t work)
     return (step->run->read_left -= (int64_t)work) < 0 ? ERR_TOO_LARGE : OK;
 }
 
-static enum err count_item(const struct step *step, struct slice key, size_t size, bool with_value)
+static enum err count_key(const struct step *step, struct slice key)
 {
-    uint64_t value_work = with_value ? WORK_LOOKUP + size / WORK_READ_BYTES : 0;
-    return count_read(step, 1 + WORK_ITEM + key_extra_work(key) + value_work);
+    return count_read(step, 1 + WORK_ITEM + key_extra_work(key));
 }
 
 /* `version` NULL: the key is absent. */
-static enum err read_value(const struct step *step, struct version *version)
+static enum err read_value(const struct step *step, struct slice key, struct version *version)
 {
     if (version == NULL)
         return OK;
-    enum err err = count_item(step, step->op->key, version->row.value_size, true);
-    return err == OK ? mvcc_read_value(&step->sm->mvcc, step->op->key, version, step->work) : err;
+    enum err err = count_key(step, key);
+    if (err == OK)
+        err = count_read(step, WORK_LOOKUP + version->row.value_size / WORK_READ_BYTES);
+    return err == OK ? mvcc_read_value(&step->sm->mvcc, key, version, step->work) : err;
 }
 
-/* The next items of the operation's range, into run->page. */
-static enum err read_page(const struct step *step, bool keys_only)
+/* Continues to fill run->page, which is complete once run->in_range is false. */
+static enum err list_filtered(const struct step *step, struct list_query query,
+                              list_filter_fn *filter)
 {
-    struct list_query query = list_query_of(step->op);
-    query.keys_only = keys_only;
-    query.bytes_max = STEP_LIST_BYTES;
-    query.value_max = (uint64_t)step->run->read_max * WORK_READ_BYTES; /* it would begin a page */
-    list_result_continue(&step->run->page);
-    enum err err =
-        mvcc_list(&step->sm->mvcc, current_view(step->run), &query, &step->run->page, step->work);
-    step->run->in_range = !step->run->page.complete || step->run->page.more;
+    struct program_run *run = step->run;
+    query.filter = filter;
+    query.arg = step;
+    enum err err = mvcc_list(&step->sm->mvcc, current_view(run), &query, &run->page, step->work);
+    run->in_range = !run->page.complete;
     return err;
 }
 
@@ -153,6 +153,7 @@ static enum err add_value(const struct step *step, size_t before)
 {
     const struct program_run *run = step->run;
     step->result->value.size += run->values.size - before;
+    work_spend(step->work, (run->values.size - before) / WORK_READ_BYTES);
     if (run->values.size > BATCH_RESULT_MAX)
         return ERR_TOO_LARGE;
     bool is_logged = run == step->sm->run;
@@ -216,7 +217,7 @@ static enum err set(const struct step *step, struct slice key, struct version *b
     if (op->keep_value) /* the request's size does not limit the copy, which may be rolled back */
         err = count_read(step, before->row.value_size / WORK_COPY_BYTES);
     if (err == OK && op->keep_value)
-        err = read_value(step, before);
+        err = read_value(step, key, before);
     step->result->put_bytes = op->keep_value ? before->value.size : 0;
     if (err == OK)
         err = put(step, key, before, op->keep_value ? before->value : value,
@@ -231,7 +232,7 @@ static enum err add(const struct step *step, struct version *before)
 {
     char text[INTEGER_TEXT_MAX + 1];
     size_t size = step->run->values.size;
-    enum err err = read_value(step, before);
+    enum err err = read_value(step, step->op->key, before);
     if (err == OK)
         err = integer_add(before != NULL ? &before->value : NULL, step->op, text);
     if (err != OK)
@@ -287,7 +288,13 @@ static enum err delete_page(const struct step *step, bool of_lease)
 
 static enum err delete_range(const struct step *step)
 {
-    enum err err = read_page(step, true);
+    struct program_run *run = step->run;
+    struct list_query query = list_query_of(step->op);
+    query.keys_only = true;
+    query.bytes_max = STEP_LIST_BYTES;
+    list_result_continue(&run->page);
+    enum err err = list_filtered(step, query, NULL);
+    run->in_range |= run->page.more;
     return err == OK ? delete_page(step, false) : err;
 }
 
@@ -327,8 +334,10 @@ static enum err delete_if_covered(const struct step *step, struct slice key)
 static enum err delete_named_keys(const struct step *step)
 {
     struct program_run *run = step->run;
-    enum err err = OK;
     size_t at = 0;
+    uint64_t search_work = step->command->n / STEPS_PER_UNIT;
+    enum err err = count_read(step, search_work);
+    work_spend(step->work, search_work);
     run->hidden[run->n_hidden++] = run->next;
     for (uint32_t i = 0; err == OK && i < step->command->n; i++) {
         const struct kv_op *op = &step->command->ops[i];
@@ -342,7 +351,6 @@ static enum err delete_named_keys(const struct step *step)
                 err = delete_if_covered(step, item.key);
         at += size;
     }
-    work_spend(step->work, step->command->n);
     return err;
 }
 
@@ -389,25 +397,20 @@ static enum err get(const struct step *step, struct slice key, struct version *v
     return add_value(step, size);
 }
 
-/* Counts each key that a list visits.  True: it is hidden. */
-static bool on_listed_key(const void *arg, struct slice key, uint64_t revision)
+/* The filter of a list or a pop: counts each key that it visits, and skips the hidden ones. */
+static enum err on_listed_key(const void *arg, struct slice key, struct version *version,
+                              enum list_choice *choice)
 {
     const struct step *step = arg;
     const struct program_run *run = step->run;
-    work_spend(step->work, WORK_ITEM + run->n_hidden);
-    (void)count_read(step, 1 + WORK_ITEM + key_extra_work(key) + run->n_hidden);
-    return is_hidden(step, key, revision);
-}
-
-/* Continues to fill run->page, which is complete once run->in_range is false. */
-static enum err list_visible(const struct step *step, struct list_query query)
-{
-    struct program_run *run = step->run;
-    query.hides = on_listed_key;
-    query.arg = step;
-    enum err err = mvcc_list(&step->sm->mvcc, current_view(run), &query, &run->page, step->work);
-    run->in_range = !run->page.complete;
-    return err == OK ? count_read(step, 0) : err;
+    if (is_hidden(step, key, version->row.at.revision))
+        *choice = LIST_SKIP;
+    /* After its last item, a list visits one more key to learn whether there are more. */
+    bool reads_value =
+        *choice == LIST_ADD && step->op->type == KV_GET && run->page.n < step->op->number;
+    work_spend(step->work, run->n_hidden);
+    enum err err = count_key(step, key);
+    return err == OK ? count_read(step, run->n_hidden + (reads_value ? WORK_LOOKUP : 0)) : err;
 }
 
 static enum err get_range(const struct step *step)
@@ -417,7 +420,7 @@ static enum err get_range(const struct step *step)
     size_t size = run->values.size;
     query.limit = (uint32_t)step->op->number;
     query.value_max = run->cost == NOT_EXPENSIVE ? INLINE_BYTES_MAX : 0;
-    enum err err = list_visible(step, query);
+    enum err err = list_filtered(step, query, on_listed_key);
     if (err != OK || run->in_range)
         return err;
     if (run->cost == NOT_EXPENSIVE && size + run->page.items.size > INLINE_BYTES_MAX)
@@ -499,7 +502,7 @@ static enum err pop(const struct step *step)
     query.bytes_max = STEP_LIST_BYTES;
     if (run->page.complete)
         list_result_continue(&run->page);
-    enum err err = list_visible(step, query);
+    enum err err = list_filtered(step, query, on_listed_key);
     if (err != OK || run->in_range)
         return err;
     for (size_t at = 0; kv_page_next(&run->page.items, &at, &item); run->range_keys++)
@@ -511,40 +514,57 @@ static enum err pop(const struct step *step)
 
 /* ---- guards */
 
-static enum err guard(const struct step *step, struct version *version)
+/* Sets result->holds for one key.  `version` NULL: the key is absent. */
+static enum err guard(const struct step *step, struct slice key, struct version *version)
 {
     bool with_value = guard_reads_value(step->op);
-    enum err err = with_value ? read_value(step, version) : OK;
+    enum err err = with_value ? read_value(step, key, version) : OK;
     struct kv_item item;
     if (err == OK && version != NULL)
-        item = version_item(step->op->key, version, with_value);
+        item = version_item(key, version, with_value);
     return err == OK ? guard_test(step->op, version != NULL ? &item : NULL, &step->result->holds)
                      : err;
 }
 
-/* For a delete, only counts the keys.  A comparison of their number stops once it is decided. */
-static enum err scan_range(const struct step *step)
+/* The filter of a comparison: the first key for which it does not hold decides it. */
+static enum err on_compared_key(const void *arg, struct slice key, struct version *version,
+                                enum list_choice *choice)
 {
-    struct program_run *run = step->run;
+    const struct step *step = arg;
+    enum err err = guard_reads_value(step->op) ? OK : count_key(step, key);
+    if (err == OK)
+        err = guard(step, key, version);
+    step->run->range_keys++;
+    *choice = step->result->holds ? LIST_SKIP : LIST_STOP;
+    return err;
+}
+
+/* The filter that only counts keys.  A comparison of their number is decided by the first key
+ * beyond its operand. */
+static enum err on_counted_key(const void *arg, struct slice key, struct version *version,
+                               enum list_choice *choice)
+{
+    const struct step *step = arg;
+    int64_t n = (int64_t)++step->run->range_keys;
+    (void)version;
+    *choice = step->op->type == KV_GUARD && n > (int64_t)step->op->number ? LIST_STOP : LIST_SKIP;
+    return count_key(step, key);
+}
+
+static enum err guard_range(const struct step *step)
+{
     const struct kv_op *op = step->op;
-    struct kv_item item;
-    bool counts = op->aspect == ASPECT_COUNT, tests = op->type == KV_GUARD && !counts;
-    bool goes_on = true;
-    enum err err = read_page(step, !guard_reads_value(op));
-    for (size_t at = 0; err == OK && goes_on && kv_page_next(&run->page.items, &at, &item);) {
-        run->range_keys++;
-        goes_on = !counts || (int64_t)run->range_keys <= (int64_t)op->number;
-        err = count_item(step, item.key, item.value.size, guard_reads_value(op));
-        if (err == OK && tests)
-            err = guard_test(op, &item, &goes_on);
-    }
-    run->in_range &= err == OK && goes_on;
-    if (err != OK || run->in_range)
+    bool counts = op->aspect == ASPECT_COUNT;
+    enum err err =
+        list_filtered(step, list_query_of(op), counts ? on_counted_key : on_compared_key);
+    if (err != OK || step->run->in_range)
         return err;
-    if (tests && run->range_keys == 0 && !op->holds_if_empty)
+    if (counts)
+        step->result->holds = guard_holds_for_number(op, (int64_t)step->run->range_keys);
+    else if (step->run->range_keys == 0 && op->holds_if_empty)
+        step->result->holds = true;
+    else if (step->run->range_keys == 0)
         return guard_test(op, NULL, &step->result->holds);
-    step->result->holds =
-        counts ? guard_holds_for_number(op, (int64_t)run->range_keys) : tests && goes_on;
     return OK;
 }
 
@@ -580,7 +600,7 @@ static enum err run_on_key(const struct step *step)
     case KV_TOUCH:
         return touch(step, version);
     case KV_GUARD:
-        return guard(step, version);
+        return guard(step, op->key, version);
     case KV_GET:
         return version != NULL ? get(step, op->key, version) : OK;
     default:
@@ -599,10 +619,11 @@ enum err operation_run(const struct step *step)
         return run_on_key(step);
     if (op->type == KV_APPEND)
         return append(step);
-    if (!step->run->in_range && ++step->run->ranges > PROGRAM_RANGES_MAX)
+    if (!step->run->in_range &&
+        (++step->run->ranges > PROGRAM_RANGES_MAX || count_read(step, WORK_LOOKUP) != OK))
         return ERR_TOO_LARGE;
     if (op->type == KV_GUARD)
-        return scan_range(step);
+        return guard_range(step);
     if (op->type == KV_GET)
         return get_range(step);
     if (op->type == KV_POP)
@@ -618,7 +639,7 @@ enum err operation_plan(const struct step *step)
     if (op->type != KV_DELETE || op->scope == SCOPE_KEY || step->run->cost == EXPENSIVE_READS)
         return OK;
     if (step->command->type == COMMAND_PROGRAM)
-        return scan_range(step);
+        return list_filtered(step, list_query_of(op), on_counted_key);
     const struct lease *lease = statemachine_lease(step->sm, step->command->lease.id);
     return count_read(step, (1 + WORK_ITEM) * lease->n_keys);
 }
