@@ -378,6 +378,7 @@ void statemachine_flushed(struct statemachine *sm, struct state_job *job)
     ASSERT(sm->sealed_out && job == &sm->job);
     ASSERT(!sm->mvcc.tables.store_reading); /* such a read would lack the job's rows */
     buffer_clear(&sm->mvcc.tables.sealed);
+    tables_forget_gaps(&sm->mvcc.tables); /* their tombstones are probably gone */
     free(sm->job.changes);
     sm->job.changes = NULL;
     sm->job.n = 0;

@@ -170,6 +170,45 @@ START_TEST(the_head_of_a_queue_is_not_behind_its_deleted_keys)
 }
 END_TEST
 
+/* Puts and deletes split and join the gaps (key_gaps.h) between the flushes. */
+START_TEST(a_run_of_unflushed_deletes_is_walked_once_and_hides_no_new_key)
+{
+    enum { KEYS = 2000, ROUNDS = 2000, HEAD_WORK_MAX = 100 };
+    uint64_t random = 1;
+    uint64_t revisions[KEYS]; /* 0: the key is deleted */
+    char key[16];
+    struct machine m;
+    machine_init(&m);
+    for (int i = 0; i < KEYS; i++) {
+        sprintf(key, "k%07d", i);
+        revisions[i] = set(&m, key, "1")->revision;
+    }
+    restart_counted(&m);
+    ck_assert_uint_eq(apply_one(&m, op_delete_prefix("k"))->results[0].deleted, KEYS);
+    memset(revisions, 0, sizeof revisions);
+    for (int round = 0, put = 0; round < ROUNDS; round++) {
+        if (round % 3 == 0)
+            put = (int)(next_random(&random) % KEYS);
+        sprintf(key, "k%07d", put);
+        if (round % 3 == 0)
+            revisions[put] = set(&m, key, "1")->revision;
+        if (round % 3 == 1 && next_random(&random) % 16 != 0 && apply_one(&m, op_delete(key))->err == OK)
+            revisions[put] = 0;
+        int from = (int)(next_random(&random) % KEYS), head = from;
+        while (head < KEYS && revisions[head] == 0)
+            head++;
+        sprintf(key, "k%07d", from);
+        const struct list_query query = { .start = slice_text(key), .limit = 1, .keys_only = true };
+        for (int again = 0; again < 2; again++) {
+            struct cost cost = list_cost(&m, statemachine_revision(m.sm), query);
+            EXPECT_EQ(cost.first_revision, head < KEYS ? revisions[head] : 0);
+            EXPECT(!again || cost.work <= HEAD_WORK_MAX);
+        }
+    }
+    machine_fini(&m);
+}
+END_TEST
+
 START_TEST(counts_and_lists_of_keys_read_only_the_index)
 {
     enum { KEYS = 20000 };
@@ -418,6 +457,7 @@ int main(void)
         a_read_of_the_past_does_not_depend_on_changes_to_other_keys,
         the_head_of_a_queue_is_not_behind_its_deleted_keys,
         a_page_of_the_history_is_cheap_however_many_other_changes_there_are,
+        a_run_of_unflushed_deletes_is_walked_once_and_hides_no_new_key,
         counts_and_lists_of_keys_read_only_the_index,
         a_slice_of_work_passes_few_long_keys,
         waiting_for_the_disk_ends_a_slice,

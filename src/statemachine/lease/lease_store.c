@@ -248,8 +248,10 @@ static enum err seek_key(struct statemachine *sm, uint64_t id, struct slice *key
     }
     range.upper = slice_prefix_end(slice_of(lower, LEASE_ID_SIZE), upper);
     enum err err = walk_open(&walk, &sm->mvcc.tables, TABLE_LEASE_KEYS, &range);
-    for (; err == OK && !walk.ended && walk.is_tombstone; err = walk_next(&walk))
-        mvcc_spend_step(&sm->mvcc, &walk, work);
+    uint64_t unlimited = UINT64_MAX; /* a check of permissions cannot pause */
+    if (err == OK)
+        err = mvcc_pass_tombstones(&sm->mvcc, &walk, &unlimited);
+    work_spend(work, UINT64_MAX - unlimited);
     *key = slice_of(buf, 0);
     if (err == OK && !walk.ended) {
         key->size = walk.key.size - LEASE_ID_SIZE;

@@ -166,6 +166,12 @@ bool mvcc_has_doomed_lease(const struct mvcc *mvcc, struct kv_position view,
 /* ERR_COMPACTED if the view is before the horizon. */
 MUST_CHECK enum err mvcc_check_view(const struct mvcc *mvcc, struct kv_position view);
 
+/* ---- tombstones.c */
+
+/* Moves a forward walk of TABLE_KEYS or TABLE_LEASE_KEYS to its next row that exists.  If the work
+ * runs out first, the walk stays on a tombstone. */
+MUST_CHECK enum err mvcc_pass_tombstones(struct mvcc *mvcc, struct walk *walk, uint64_t *work);
+
 /* ---- ranges.c, changes.c: see statemachine_list and statemachine_changes */
 
 MUST_CHECK enum err mvcc_list(struct mvcc *mvcc, struct kv_position view,

@@ -267,8 +267,12 @@ static enum err merge(struct listing *listing)
     struct walk *live = &listing->live, *deleted = &listing->deleted;
     struct list_result *result = listing->result;
     while (!live->ended || !deleted->ended) {
-        enum err err = count_many(listing);
-        if (err != OK)
+        enum err err = OK;
+        if (deleted->ended && !listing->query->descending)
+            err = mvcc_pass_tombstones(listing->mvcc, live, listing->work);
+        if (err == OK && live->ended && deleted->ended)
+            break;
+        if (err != OK || (err = count_many(listing)) != OK)
             return err;
         int order = merge_order(listing);
         struct walk *walk = order < 0 || (order == 0 && !live->is_tombstone) ? live : deleted;

@@ -42,6 +42,12 @@ enum err tables_get(struct tables *tables, enum state_table table, struct slice 
     return err == OK ? tables->store->ops->get(tables->store, table, key, row) : err;
 }
 
+void tables_forget_gaps(struct tables *tables)
+{
+    for (int table = 0; table < STATE_TABLES; table++)
+        key_gaps_clear(&tables->gaps[table]);
+}
+
 void tables_replace(struct tables *tables, enum state_table table, struct slice key,
                     struct slice old, struct slice row)
 {
@@ -52,6 +58,8 @@ void tables_replace(struct tables *tables, enum state_table table, struct slice 
         buffer_delete(&tables->open, table, key);
         return;
     }
+    if (old.data == NULL)
+        key_gaps_split(&tables->gaps[table], key);
     tables->sum += row_checksum(table, key, row);
     slice_copy(buffer_put(&tables->open, table, key, row.size, old.data == NULL), row);
 }
@@ -190,21 +198,31 @@ static bool find_start(const struct walk_range *range, struct slice *start)
     return true;
 }
 
+enum err walk_jump(struct walk *walk, struct slice key)
+{
+    const struct walk_range *range = &walk->range;
+    take_node(walk, 0, buffer_seek(&walk->tables->open, walk->table, key, range->backward));
+    take_node(walk, 1, buffer_seek(&walk->tables->sealed, walk->table, key, range->backward));
+    enum err err = walk->ops->seek(walk->cursor, key, range->backward, &walk->store_key,
+                                   range->keys_only ? NULL : &walk->store_row);
+    err = take_store(walk, err);
+    choose_current(walk);
+    return err;
+}
+
 enum err walk_open(struct walk *walk, struct tables *tables, enum state_table table,
                    const struct walk_range *range)
 {
     struct slice start;
     bool excluded = find_start(range, &start);
-    *walk = (struct walk){ .ended = true, .range = *range, .ops = tables->store->ops };
+    *walk = (struct walk){
+        .ended = true, .tables = tables, .table = table, .range = *range, .ops = tables->store->ops
+    };
     enum err err = begin_read(tables);
     if (err != OK)
         return err;
-    take_node(walk, 0, buffer_seek(&tables->open, table, start, range->backward));
-    take_node(walk, 1, buffer_seek(&tables->sealed, table, start, range->backward));
     walk->cursor = walk->ops->cursor_open(tables->store, table);
-    err = take_store(walk, walk->ops->seek(walk->cursor, start, range->backward, &walk->store_key,
-                                           range->keys_only ? NULL : &walk->store_row));
-    choose_current(walk);
+    err = walk_jump(walk, start);
     if (err == OK && excluded && !walk->ended && slice_equal(walk->key, start))
         err = walk_next(walk);
     return err;

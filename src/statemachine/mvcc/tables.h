@@ -7,6 +7,7 @@
 #ifndef STATEMACHINE_MVCC_TABLES_H
 #define STATEMACHINE_MVCC_TABLES_H
 
+#include "key_gaps.h"
 #include "write_buffer.h"
 
 struct tables {
@@ -15,6 +16,8 @@ struct tables {
     bool store_reading; /* the first access begins a read of the store */
     unsigned sharers;   /* while there are any, that read is not ended */
     uint64_t sum;       /* of the checksums of all rows in replicated tables, modulo 2^64 */
+    /* Only for tables whose rows are all created by tables_replace, which splits the gaps. */
+    struct key_gaps gaps[STATE_TABLES];
 };
 
 #define NO_ROW ((struct slice){ NULL, 0 })
@@ -37,6 +40,8 @@ static inline void tables_release(struct tables *tables, size_t mark)
     if (tables->store->copies > mark)
         tables->store->ops->release(tables->store, mark);
 }
+
+void tables_forget_gaps(struct tables *tables); /* frees their memory */
 
 /* Replaces a row and keeps `sum`.  `old` is what the key has now; either may be NO_ROW. */
 void tables_replace(struct tables *tables, enum state_table table, struct slice key,
@@ -64,6 +69,8 @@ struct walk {
     bool is_tombstone;     /* the key is absent.  The walk stops here so that its user can pause */
 
     /* private */
+    struct tables *tables;
+    enum state_table table;
     struct walk_range range;
     const struct state_store_ops *ops;
     struct buffer_node *nodes[2]; /* the next of each buffer, the open one first; or NULL */
@@ -78,6 +85,8 @@ struct walk {
 MUST_CHECK enum err walk_open(struct walk *walk, struct tables *tables, enum state_table table,
                               const struct walk_range *range);
 MUST_CHECK enum err walk_next(struct walk *walk);
+/* Moves the walk to `key`, or else to the next key in its direction. */
+MUST_CHECK enum err walk_jump(struct walk *walk, struct slice key);
 MUST_CHECK enum err walk_skip_tombstones(struct walk *walk);
 /* Moves a forward walk of keys over at most *n of them, none a tombstone, and says how many.  Much
  * faster than walk_next, but only while the store alone has them. */

@@ -254,6 +254,7 @@ void mvcc_fini(struct mvcc *mvcc)
 {
     forget_doomed(mvcc);
     free(mvcc->obsolete.heap);
+    tables_forget_gaps(&mvcc->tables);
     buffer_clear(&mvcc->tables.open);
     buffer_clear(&mvcc->tables.sealed);
 }

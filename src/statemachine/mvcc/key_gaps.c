@@ -1,0 +1,93 @@
+/* key_gaps.c - keeps the gaps in a red-black tree, sorted by their beginnings.  They never overlap,
+ * so only the last gap that begins at or before a key can contain that key. */
+#include "key_gaps.h"
+
+#include <stdlib.h>
+
+struct key_gap {
+    struct slice after; /* points into `after_bytes`, except in the probe of a search */
+    struct blob *after_bytes, *end;
+    RB_ENTRY(key_gap) link;
+};
+
+static int compare_gaps(const struct key_gap *a, const struct key_gap *b)
+{
+    return slice_compare(a->after, b->after);
+}
+
+/* RB_GENERATE_STATIC relies on a name that libbsd's header leaves undefined on Linux. */
+RB_GENERATE_INTERNAL(key_gaps, key_gap, link, compare_gaps, static __attribute__((unused)))
+
+/* Takes both references. */
+static struct key_gap *insert_gap(struct key_gaps *gaps, struct blob *after, struct blob *end)
+{
+    struct key_gap *gap = memory_new(sizeof *gap);
+    *gap = (struct key_gap){ .after = blob_slice(after), .after_bytes = after, .end = end };
+    RB_INSERT(key_gaps, gaps, gap);
+    return gap;
+}
+
+static void remove_gap(struct key_gaps *gaps, struct key_gap *gap)
+{
+    RB_REMOVE(key_gaps, gaps, gap);
+    blob_unref(gap->after_bytes);
+    blob_unref(gap->end);
+    free(gap);
+}
+
+/* The gap that begins at `key` or contains it, or NULL. */
+static struct key_gap *find_gap(struct key_gaps *gaps, struct slice key)
+{
+    struct key_gap *last = NULL;
+    for (struct key_gap *gap = RB_ROOT(gaps); gap != NULL;) {
+        bool begins_later = slice_compare(gap->after, key) > 0;
+        last = begins_later ? last : gap;
+        gap = begins_later ? RB_LEFT(gap, link) : RB_RIGHT(gap, link);
+    }
+    return last != NULL && slice_compare(key, blob_slice(last->end)) < 0 ? last : NULL;
+}
+
+static void extend_gap(struct key_gap *gap, struct slice end)
+{
+    if (slice_compare(end, blob_slice(gap->end)) <= 0)
+        return;
+    blob_unref(gap->end);
+    gap->end = blob_copy(end);
+}
+
+void key_gaps_add(struct key_gaps *gaps, struct slice after, struct slice end)
+{
+    if (slice_compare(after, end) >= 0)
+        return;
+    struct key_gap *gap = find_gap(gaps, after), *next;
+    if (gap == NULL)
+        gap = insert_gap(gaps, blob_copy(after), blob_copy(end));
+    extend_gap(gap, end);
+    while ((next = RB_NEXT(key_gaps, gaps, gap)) != NULL &&
+           slice_compare(next->after, blob_slice(gap->end)) < 0) {
+        extend_gap(gap, blob_slice(next->end));
+        remove_gap(gaps, next);
+    }
+}
+
+void key_gaps_split(struct key_gaps *gaps, struct slice key)
+{
+    struct key_gap *gap = find_gap(gaps, key);
+    if (gap == NULL || slice_equal(gap->after, key))
+        return;
+    struct blob *middle = blob_copy(key), *end = gap->end;
+    gap->end = middle;
+    insert_gap(gaps, blob_ref(middle), end);
+}
+
+struct blob *key_gaps_end(struct key_gaps *gaps, struct slice key)
+{
+    const struct key_gap *gap = find_gap(gaps, key);
+    return gap != NULL ? gap->end : NULL;
+}
+
+void key_gaps_clear(struct key_gaps *gaps)
+{
+    while (!RB_EMPTY(gaps))
+        remove_gap(gaps, RB_ROOT(gaps));
+}
