@@ -226,6 +226,9 @@ struct changes_query {
     size_t bytes_max;          /* stops between two revisions once `out` has this size, */
     size_t revision_bytes_max; /* and inside one after examining this much of it */
     struct slice match;        /* as in list_query */
+    /* Also stops between two revisions once it has spent this much; 0: no limit.  A smaller budget
+     * would do the same, but would not show by how much the last revision has exceeded it. */
+    uint64_t work_max;
 };
 /* Appends the changes in the range from *at on, and advances *at, at most to
  * kv_view_at(statemachine_applied_revision).  The budget is checked only between revisions.

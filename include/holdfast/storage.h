@@ -278,6 +278,9 @@ struct state_store {
     size_t copies;       /* that the current read holds; see `release` */
     bool exceeds_memory; /* as of the last read: it is too large to stay in the page cache */
     uint64_t waited_us;  /* by all reads so far, for pages that were not in memory */
+    /* Of the long keys that reads have verified so far, beyond each key's first segment.  A search
+     * for an absent key also verifies its neighbours, which its caller cannot foresee. */
+    uint64_t verified_segments;
 
     /* While its user sets this, a get may fail with ERR_OVERLOADED instead of waiting for the disk.
      * It has then requested pages.  They arrive in order, and are counted by drain. */

@@ -553,6 +553,7 @@ void node_run(struct node *node)
     node->now_ms = node_now(node);
     node->state_waited_us = node->state->waited_us;
     node->log_waited_us = node->log->waited_us;
+    node->past_lookups_work = 0;
 #pragma GCC unroll 64 /* into direct calls */
     for (const struct node_task *task = TASKS; task != TASKS + N_TASKS; task++) {
         if (task->share > 0)
@@ -561,6 +562,7 @@ void node_run(struct node *node)
             task->run(node);
         left += task->share > 0 ? node->work : 0;
     }
+    node->work_done += WORK_PER_ITERATION - left;
 }
 
 uint64_t node_deadline(const struct node *node)

@@ -39,8 +39,10 @@ struct node {
     atomic_bool auth_enabled; /* the state's, for other threads */
     struct statemachine *sm;
     struct raft *raft;
-    uint64_t now_ms; /* when the latest iteration began */
-    uint64_t work;   /* what the running task has left of its share */
+    uint64_t now_ms;            /* when the latest iteration began */
+    uint64_t work;              /* what the running task has left of its share */
+    uint64_t past_lookups_work; /* spent in this iteration outside the shares (queries.c) */
+    uint64_t work_done;         /* by all iterations so far; tests/work compares it with time */
 
     /* the Raft core's state after the last step */
     raft_term term;

@@ -5,6 +5,15 @@
  * part. */
 #include "txn/program.h"
 
+/* Each call decodes the whole command again, and the first also authorizes each step.  This is
+ * charged after the call's work, so that the smallest budget still makes progress. */
+static void spend_on_steps(const struct command *command, bool is_first_call, uint64_t *work)
+{
+    enum { WORK_DECODE_STEP = 2 };
+    uint64_t permission_work = is_first_call && command->as != 0 ? WORK_PERMISSION : 0;
+    work_spend(work, (WORK_DECODE_STEP + permission_work) * command->n);
+}
+
 static bool is_running(const struct statemachine *sm)
 {
     return program_run_revision(sm->run) != 0;
@@ -66,7 +75,7 @@ static enum err dispatch(struct statemachine *sm, const struct record *entry,
         return OK;
     case COMMAND_LEASE_TIME:
     case COMMAND_LEASE_AGES:
-        leases_advance_clock(sm, command);
+        leases_advance_clock(sm, command, work);
         return OK;
     case COMMAND_COMPACT:
         result->err = mvcc_compact(&sm->mvcc, command->revision);
@@ -89,7 +98,7 @@ static enum err dispatch(struct statemachine *sm, const struct record *entry,
             result->err = members_announce(sm, &command->member, entry->payload);
         return OK;
     default:
-        auth_store_apply(sm, entry, command, result);
+        auth_store_apply(sm, entry, command, work, result);
         return OK;
     }
 }
@@ -103,8 +112,10 @@ static enum err apply_command(struct statemachine *sm, const struct record *entr
     if (is_running(sm)) /* the entry's bytes may have moved since the last call */
         sm->idempotency = command.idempotency;
     uint64_t revision = sm->mvcc.revision;
-    bool runs = is_running(sm) || admit(sm, entry, &command, result);
+    bool begins = !is_running(sm);
+    bool runs = !begins || admit(sm, entry, &command, result);
     enum err err = runs ? dispatch(sm, entry, &command, work, result) : OK;
+    spend_on_steps(&command, begins, work);
     if (err == OK && !is_running(sm))
         charges_end(sm, &command, sm->mvcc.revision != revision, result);
     if (err == OK && !is_running(sm) && runs && result->err == OK)
@@ -170,11 +181,11 @@ enum err statemachine_apply_part(struct statemachine *sm, const struct record *e
         return err;
     sm->applied = entry->index;
     sm->applied_term = entry->term;
-    leases_applied(sm);
+    leases_applied(sm, work);
     auth_store_applied(sm, entry);
     if (!result->replayed)
         result->revision = sm->mvcc.revision;
-    idempotency_applied(sm, entry, result);
+    idempotency_applied(sm, entry, result, work);
     sm->meta_digest = meta_digest_of(sm);
     return OK;
 }
@@ -182,7 +193,7 @@ enum err statemachine_apply_part(struct statemachine *sm, const struct record *e
 enum err statemachine_query(struct statemachine *sm, struct program_run *run, struct slice bytes,
                             uint64_t *work, struct command_result *result, bool *done)
 {
-    struct command command;
+    struct command command = { 0 };
     bool begins = program_run_revision(run) == 0;
     enum err err = OK;
     *result = (struct command_result){ .revision = statemachine_revision(sm),
@@ -196,6 +207,7 @@ enum err statemachine_query(struct statemachine *sm, struct program_run *run, st
         result->err = auth_store_authorize(sm, 0, &command, &result->failed_op);
     if (result->err == OK)
         err = program_continue(sm, run, &command, work, result);
+    spend_on_steps(&command, begins, work);
     tables_end_read(&sm->mvcc.tables);
     *done = program_run_revision(run) == 0;
     return err;

@@ -156,13 +156,26 @@ static void drop(struct statemachine *sm, struct saved_result *saved_result)
 
 /* ---- before a command */
 
+/* A small retry may return a result of megabytes.  Then the retry is as expensive as the original
+ * request was, and must wait in the same queue. */
+static bool is_too_large_for(const struct record *entry, const struct command *command,
+                             struct slice stored_result)
+{
+    size_t ordinary_max = INLINE_BYTES_MAX + (1 + (size_t)command->n) * RESULT_HEAD_BYTES;
+    return entry->cost == NOT_EXPENSIVE && stored_result.size > ordinary_max;
+}
+
 static void replay(struct statemachine *sm, struct saved_result *saved_result,
-                   const struct command *command, struct command_result *result)
+                   const struct record *entry, const struct command *command,
+                   struct command_result *result)
 {
     struct idempotency_row row = row_of(saved_result);
     struct command_result first;
-    if (row.fingerprint != command->idempotency.fingerprint ||
-        result_decode(row.result, sm->results, &first) != OK) {
+    bool is_same_request = row.fingerprint == command->idempotency.fingerprint;
+    if (is_same_request && is_too_large_for(entry, command, row.result)) {
+        result->err = ERR_OVERLOADED;
+        result->cost = EXPENSIVE_RESULTS;
+    } else if (!is_same_request || result_decode(row.result, sm->results, &first) != OK) {
         result->err = ERR_KEY_REUSED;
     } else {
         sm->replayed = blob_ref(saved_result->row);
@@ -187,7 +200,7 @@ bool idempotency_find(struct statemachine *sm, const struct record *entry,
         return false;
     struct saved_result *saved_result = find(all, command->as, command->idempotency.key);
     if (saved_result != NULL && saved_result->end_ms >= time_at(all, entry)) {
-        replay(sm, saved_result, command, result);
+        replay(sm, saved_result, entry, command, result);
         return true;
     }
     if (!budget_allows(&all->keys, CLIENT_IDENTITY | command->as, 1) ||
@@ -237,7 +250,7 @@ bool idempotency_stores(enum err err)
 }
 
 void idempotency_applied(struct statemachine *sm, const struct record *entry,
-                         const struct command_result *result)
+                         const struct command_result *result, uint64_t *work)
 {
     struct saved_results *all = sm->saved_results;
     struct saved_result *saved_result;
@@ -245,8 +258,11 @@ void idempotency_applied(struct statemachine *sm, const struct record *entry,
         return;
     uint64_t now_ms = time_at(all, entry);
     tick(sm, entry, now_ms);
-    if (sm->idempotency.key.size > 0 && idempotency_stores(result->err))
+    if (sm->idempotency.key.size > 0 && idempotency_stores(result->err)) {
         remember(sm, result, now_ms);
+        saved_result = find(all, sm->idempotency_owner, sm->idempotency.key);
+        work_spend(work, WORK_RECORD + saved_result->row->size / WORK_BUFFER_BYTES);
+    }
     for (struct slice key; idempotency_next_done(&sm->idempotency.done, &key);)
         if (!slice_equal(key, sm->idempotency.key) &&
             (saved_result = find(all, sm->idempotency_owner, key)) != NULL)
@@ -256,6 +272,7 @@ void idempotency_applied(struct statemachine *sm, const struct record *entry,
         saved_result = RB_MIN(answer_ends, &all->by_end);
         if (saved_result == NULL || saved_result->end_ms >= now_ms)
             break;
+        work_spend(work, WORK_RECORD + saved_result->row->size / WORK_READ_BYTES);
         drop(sm, saved_result);
     }
 }

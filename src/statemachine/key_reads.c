@@ -46,6 +46,11 @@ enum err statemachine_get(struct statemachine *sm, struct kv_position view, stru
     return end_read(sm, err);
 }
 
+uint64_t statemachine_rows_work(const struct statemachine *sm)
+{
+    return sm->mvcc.rows_work;
+}
+
 void statemachine_prefetch(struct statemachine *sm, const struct record *entry, uint64_t *work)
 {
     struct tables *tables = &sm->mvcc.tables;

@@ -204,7 +204,7 @@ enum err statemachine_new(struct state_store *store, struct statemachine **out)
     sm->mvcc.tables.store = store;
     sm->mvcc.revision = 1;
     sm->charge_limit = CHARGE_LIMIT_UNSET;
-    sm->mvcc.spent_us = store->waited_us;
+    sm->mvcc.store_work_spent = store_work(store);
     sm->job.owner = sm;
     sm->run = program_run_new();
     for (size_t i = 0; err == OK && i < sizeof loaders / sizeof loaders[0]; i++)

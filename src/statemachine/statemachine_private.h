@@ -154,7 +154,7 @@ MUST_CHECK enum err auth_store_load(struct statemachine *sm);
 void auth_store_fini(struct statemachine *sm);
 /* A command about roles or tokens, or COMMAND_TIME. */
 void auth_store_apply(struct statemachine *sm, const struct record *entry,
-                      const struct command *command, struct command_result *result);
+                      const struct command *command, uint64_t *work, struct command_result *result);
 /* Checks the command against the identity's permissions at this time.  ERR_UNAUTHENTICATED: the
  * identity no longer exists; else ERR_FORBIDDEN.  Ending a lease needs access to its keys. */
 enum err auth_store_authorize(const struct statemachine *sm, uint64_t time_ms,
@@ -172,7 +172,7 @@ void leases_fini(struct statemachine *sm);
 void leases_grant(struct statemachine *sm, const struct command *command,
                   struct command_result *result);
 enum err leases_renew(struct statemachine *sm, uint64_t id); /* ERR_NO_LEASE */
-void leases_advance_clock(struct statemachine *sm, const struct command *command);
+void leases_advance_clock(struct statemachine *sm, const struct command *command, uint64_t *work);
 void leases_forget_silence(struct statemachine *sm); /* all count as renewed in this term */
 /* Carries out the touches of a program that has succeeded; they have no undo. */
 void leases_touch(struct statemachine *sm, const struct command *command,
@@ -204,7 +204,7 @@ void leases_reset_imported(struct statemachine *sm);
 MUST_CHECK enum err leases_list_keys(struct statemachine *sm, uint64_t id, struct slice after,
                                      size_t bytes_max, struct list_result *result, uint64_t *work);
 /* After each entry: drops leases that were made for a key which is no longer bound to them. */
-void leases_applied(struct statemachine *sm);
+void leases_applied(struct statemachine *sm, uint64_t *work);
 
 /* ---- idempotency.c */
 
@@ -217,7 +217,7 @@ bool idempotency_has_result(const struct statemachine *sm, const struct command 
 bool idempotency_stores(enum err err); /* a result with this error is kept for retries */
 /* After each entry: stores its result, and drops results that are acknowledged or too old. */
 void idempotency_applied(struct statemachine *sm, const struct record *entry,
-                         const struct command_result *result);
+                         const struct command_result *result, uint64_t *work);
 /* Drops the results of writes that made a later revision. */
 void idempotency_drop_after(struct statemachine *sm, uint64_t revision);
 

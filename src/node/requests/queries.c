@@ -2,12 +2,17 @@
  *
  * A small value is read at once, unless the disk has already held up this iteration, or the store
  * fetches its pages first.  Everything else is read in slices of bounded work, between which
- * entries are applied.  That needs no care, because the op keeps its view. */
+ * entries are applied.  That needs no care, because the op keeps its view.
+ *
+ * A *lookup in the past* finds the revision of a time, or an old version of a key.  It reads other
+ * changes on its way, so a small request may cost much.  Each iteration does a limited amount of
+ * these lookups at once, and the rest queue like large reads. */
 #include "requests.h"
 
 enum {
     LARGE_VALUE = 64 * 1024,
     WORK_NEXT_LEASE = 2,
+    PAST_LOOKUPS_WORK_MAX = WORK_PER_ITERATION / 4,
     PAGE_WAITS_MAX = 8, /* a page may be evicted again before it is used */
 };
 
@@ -26,37 +31,68 @@ static void set_seen(struct read_point *read, struct moment moment)
     read->seen_time_ms = moment.time_ms;
 }
 
-static enum err resolve(struct node *node, struct read_point *read)
+/* `work` is NULL until the op has queued as a large read. */
+static bool may_look_up_past(const struct node *node, const uint64_t *work)
 {
-    struct moment moment;
-    enum err err =
-        statemachine_resolve(node->sm, read->at, node->host.wall_ms(node->host.arg), &moment);
-    set_seen(read, moment);
-    return err;
+    return work != NULL || node->past_lookups_work < PAST_LOOKUPS_WORK_MAX;
 }
 
-static enum err choose_view(struct node *node, struct read_point *read)
+/* Charges the rows that were read since statemachine_rows_work returned `work_before`. */
+static void charge_past_lookup(struct node *node, uint64_t *work, uint64_t work_before)
+{
+    uint64_t spent = statemachine_rows_work(node->sm) - work_before;
+    if (work != NULL) {
+        *work = excess(*work, spent);
+        return;
+    }
+    node->past_lookups_work += spent;
+    node->work_done += spent;
+}
+
+/* False: the op has to queue first. */
+static bool resolve(struct node *node, struct read_point *read, uint64_t *work, enum err *err)
+{
+    struct moment moment;
+    uint64_t work_before = statemachine_rows_work(node->sm);
+    if (!may_look_up_past(node, work))
+        return false;
+    *err = statemachine_resolve(node->sm, read->at, node->host.wall_ms(node->host.arg), &moment);
+    charge_past_lookup(node, work, work_before);
+    set_seen(read, moment);
+    return true;
+}
+
+/* False: the op has to queue first. */
+static bool choose_view(struct node *node, struct read_point *read, uint64_t *work, enum err *err)
 {
     if (read->view.revision != 0)
-        return OK;
+        return true;
     read->seen_revision = read->revision != 0 ? read->revision : statemachine_revision(node->sm);
-    enum err err = read->revision == 0 && read->at.kind != WHEN_NOW ? resolve(node, read) : OK;
-    if (err != OK)
-        return err;
+    if (read->revision == 0 && read->at.kind != WHEN_NOW && !resolve(node, read, work, err))
+        return false;
+    if (*err != OK)
+        return true;
     read->view = (struct kv_position){ read->seen_revision + 1, read->sub };
     bool is_gone = !read->resumed && read->seen_revision < statemachine_compacted(node->sm);
-    return is_gone ? ERR_COMPACTED : OK;
+    *err = is_gone ? ERR_COMPACTED : OK;
+    return true;
 }
 
 static bool get(struct node *node, struct op *op, uint64_t *work, enum err *err)
 {
     struct get_op *get = &op->get;
+    bool reads_past = op->read.view.revision <= statemachine_revision(node->sm);
+    uint64_t work_before = statemachine_rows_work(node->sm);
+    if (reads_past && !may_look_up_past(node, work))
+        return false;
     if (work == NULL && node->state->waited_us - node->state_waited_us > ITERATION_WAIT_US_MAX)
         return false;
     node->state->no_wait = work == NULL && op->read.page_waits < PAGE_WAITS_MAX;
     *err = statemachine_get(node->sm, op->read.view, get->key,
                             work != NULL ? SIZE_MAX : LARGE_VALUE, &get->item, &get->buffer);
     node->state->no_wait = false;
+    if (reads_past)
+        charge_past_lookup(node, work, work_before);
     if (*err == ERR_OVERLOADED) {
         op->read.view.revision = 0; /* it starts again, so it need not hold back a sweep */
         op->read.awaited_pages = node->state->pages_requested;
@@ -98,7 +134,8 @@ static bool list(struct node *node, struct op *op, uint64_t *work, enum err *err
 
 static bool read_keys(struct node *node, struct op *op, uint64_t *work, enum err *err)
 {
-    *err = choose_view(node, &op->read);
+    if (!choose_view(node, &op->read, work, err))
+        return false;
     bool done = *err != OK || (op->type == OP_GET ? get(node, op, work, err)
                                                   : work != NULL && list(node, op, work, err));
     if (*err == ERR_COMPACTED)
@@ -217,8 +254,7 @@ bool query_state(struct node *node, struct op *op, uint64_t *work, enum err *err
         return work != NULL && read_history(node, op, work, err);
     case OP_RESOLVE:
         op->resolve.oldest = statemachine_oldest(node->sm);
-        *err = resolve(node, &op->read);
-        return true;
+        return resolve(node, &op->read, work, err);
     case OP_WRITE:
         return work != NULL && run_program(node, op, work, err);
     case OP_LEASE_GET:

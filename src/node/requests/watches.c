@@ -183,13 +183,14 @@ static void take_turn(struct node *node, struct op *op, uint64_t budget)
         .previous_from = cursor->previous ? cursor->previous_from : 0,
         .bytes_max = WATCH_BYTES,
         .revision_bytes_max = WATCH_REVISION_BYTES,
+        .work_max = budget,
     };
-    uint64_t work = budget;
     leave(node->watches, op);
-    enum err err = statemachine_changes(node->sm, &query, &cursor->next, &op->watch.changes, &work);
+    enum err err =
+        statemachine_changes(node->sm, &query, &cursor->next, &op->watch.changes, &node->work);
     bool is_behind = cursor->next.revision <= statemachine_applied_revision(node->sm);
-    uint64_t spent = budget - work + WORK_COMPLETE + op->watch.changes.size / SENT_PER_WORK;
-    node->work = excess(node->work, spent);
+    uint64_t send_work = WORK_COMPLETE + op->watch.changes.size / SENT_PER_WORK;
+    node->work = excess(node->work, send_work);
     if (err == OK && is_behind)
         retention_hold(node, cursor->next.revision - 1);
     if (err != OK || op->watch.changes.size > 0 || is_at_end(node, cursor) || is_overdue(node, op))

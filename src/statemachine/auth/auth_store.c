@@ -500,8 +500,9 @@ static enum err apply_edit(struct statemachine *sm, struct slice bytes, struct k
 }
 
 void auth_store_apply(struct statemachine *sm, const struct record *entry,
-                      const struct command *command, struct command_result *result)
+                      const struct command *command, uint64_t *work, struct command_result *result)
 {
+    uint64_t changes_before = sm->identities->changes;
     switch (command->type) {
     case COMMAND_SET_ROLE:
         result->err = set_role(sm, command->subject, result->results);
@@ -523,6 +524,10 @@ void auth_store_apply(struct statemachine *sm, const struct record *entry,
         return;
     }
     result->n = result->err == OK;
+    /* Most of these commands look at each token, and the deletion of a role may rewrite each. */
+    uint64_t changed_rows = sm->identities->changes - changes_before;
+    work_spend(work, sm->identities->n_tokens + WORK_RECORD * changed_rows +
+                         command->subject.size / WORK_BUFFER_BYTES);
 }
 
 /* ---- permission checks */

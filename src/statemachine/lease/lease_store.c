@@ -346,11 +346,13 @@ void leases_touch(struct statemachine *sm, const struct command *command,
     }
 }
 
-void leases_applied(struct statemachine *sm)
+void leases_applied(struct statemachine *sm, uint64_t *work)
 {
     uint32_t max = version_rules(statemachine_version(sm))->steps_max - 1; /* as in a batch */
-    for (uint32_t i = 0; i < max && !RB_EMPTY(&sm->leases->unused); i++)
+    for (uint32_t i = 0; i < max && !RB_EMPTY(&sm->leases->unused); i++) {
         leases_drop(sm, RB_MIN(unused_entries, &sm->leases->unused)->lease.info.id);
+        work_spend(work, WORK_RECORD);
+    }
 }
 
 static enum err list_walked(struct mvcc *mvcc, struct walk *walk, size_t bytes_max,
@@ -515,7 +517,7 @@ static struct slice clock_row(uint64_t clock_ms, unsigned char out[8])
 }
 
 /* An inherited lease was silent during the whole period, a new one only from its end on. */
-void leases_advance_clock(struct statemachine *sm, const struct command *command)
+void leases_advance_clock(struct statemachine *sm, const struct command *command, uint64_t *work)
 {
     unsigned char key[LEASE_ID_SIZE], old[8], row[8];
     uint64_t clock_ms = sm->leases->clock_ms;
@@ -529,6 +531,7 @@ void leases_advance_clock(struct statemachine *sm, const struct command *command
         if (entry->lease.info.granted <= command->lease.granted)
             set_renewal(sm, entry, LEASE_TIMED, sm->leases->clock_ms);
     }
+    work_spend(work, WORK_RECORD * (uint64_t)n);
     tables_replace(&sm->mvcc.tables, TABLE_LEASES, row_key(0, NO_ROW, key),
                    clock_row(clock_ms, old), clock_row(sm->leases->clock_ms, row));
 }

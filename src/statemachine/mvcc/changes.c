@@ -2,6 +2,8 @@
  * position in TABLE_REVISIONS. */
 #include "mvcc.h"
 
+#include <holdfast/arithmetic.h>
+
 /* Adds the size of the previous version, if it reads that, to *examined. */
 static enum err add_change(struct mvcc *mvcc, const struct changes_query *query,
                            const struct change_row *row, struct kv_page *out, uint64_t *examined,
@@ -33,6 +35,7 @@ static enum err read_walked(struct mvcc *mvcc, struct walk *walk, const struct c
 {
     uint64_t revision = 0, examined = 0; /* bytes of that revision */
     uint64_t next_offset = 0;
+    uint64_t work_kept = query->work_max > 0 ? excess(*work, query->work_max) : 0;
     struct pattern buf;
     const struct pattern *pattern = mvcc_compile(query->match, &buf, work);
     enum err err;
@@ -43,9 +46,10 @@ static enum err read_walked(struct mvcc *mvcc, struct walk *walk, const struct c
         if (revision > mvcc->horizon && row.offset != next_offset)
             return ERR_CORRUPT; /* a row is missing, and the sweep has not been here */
         next_offset = row.offset + change_row_weight(&row);
-        bool has_enough = row.at.revision == revision
-                              ? examined >= query->revision_bytes_max
-                              : revision != 0 && (*work == 0 || out->size >= query->bytes_max);
+        bool has_enough =
+            row.at.revision == revision
+                ? examined >= query->revision_bytes_max
+                : revision != 0 && (*work <= work_kept || out->size >= query->bytes_max);
         if (has_enough) {
             *at = row.at;
             return OK;

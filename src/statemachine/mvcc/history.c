@@ -39,6 +39,7 @@ static void add_change(struct reading *reading, const struct change_row *row)
     if (result->times_ms == NULL)
         result->times_ms = memory_new_array(query->limit, sizeof *result->times_ms);
     kv_page_add_change(&result->changes, &change);
+    work_spend(reading->work, size / WORK_READ_BYTES);
     result->times_ms[result->n++] = row->time_ms;
     result->before = row->at;
 }

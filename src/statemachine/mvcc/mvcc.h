@@ -60,8 +60,9 @@ struct mvcc {
     struct kv_position sweep_at; /* the next change that it looks at */
     struct sweep_queue obsolete; /* changes that the sweep has yet to delete */
     uint64_t unswept_bytes;
-    uint64_t wasted_work; /* on tombstones of the write buffer, since the last flush */
-    uint64_t spent_us;    /* of the store's waited_us */
+    uint64_t wasted_work;      /* on tombstones of the write buffer, since the last flush */
+    uint64_t rows_work;        /* all that mvcc_spend has charged, also beyond a budget */
+    uint64_t store_work_spent; /* the part of store_work that a budget has paid for */
 };
 
 enum {
@@ -90,12 +91,20 @@ static inline void work_spend(uint64_t *work, uint64_t amount)
     *work -= amount < *work ? amount : *work;
 }
 
-/* Must be called in every loop that reads rows.  Also charges the store's waits for the disk. */
+/* What all reads so far have cost beyond their predicted units, as the store has measured it. */
+static inline uint64_t store_work(const struct state_store *store)
+{
+    return WORK_PER_US * store->waited_us + WORK_LOOKUP * store->verified_segments;
+}
+
+/* Must be called in every loop that reads rows.  Also charges the new part of store_work. */
 static inline void mvcc_spend(struct mvcc *mvcc, uint64_t *work, uint64_t amount)
 {
-    uint64_t waited_us = mvcc->tables.store->waited_us;
-    work_spend(work, amount + WORK_PER_US * (waited_us - mvcc->spent_us));
-    mvcc->spent_us = waited_us;
+    uint64_t total = store_work(mvcc->tables.store);
+    amount += total - mvcc->store_work_spent;
+    mvcc->store_work_spent = total;
+    mvcc->rows_work += amount;
+    work_spend(work, amount);
 }
 
 /* Returns `buf`, or NULL if there is no pattern. */

@@ -75,13 +75,19 @@ void list_result_end_with_more(struct list_result *result)
 /* ---- folders and leaps */
 
 /* Size 0: the key is in no folder. */
-static struct slice folder_of(const struct list_query *query, struct slice key)
+static struct slice folder_of(const struct listing *listing, struct slice key)
 {
+    /* A search for several bytes may have to compare them at each position of the key. */
+    enum { SEARCHED_BYTES_PER_UNIT = 4 };
+    const struct list_query *query = listing->query;
     struct slice delimiter = query->delimiter;
-    const char *bytes = key.data, *found = NULL;
+    const char *bytes = key.data;
     size_t skip = query->prefix.size;
-    if (delimiter.size > 0 && key.size > skip && slice_has_prefix(key, query->prefix))
-        found = memmem(bytes + skip, key.size - skip, delimiter.data, delimiter.size);
+    if (delimiter.size == 0 || key.size <= skip || !slice_has_prefix(key, query->prefix))
+        return slice_of(bytes, 0);
+    if (delimiter.size > 1)
+        work_spend(listing->work, WORK_ITEM + (key.size - skip) / SEARCHED_BYTES_PER_UNIT);
+    const char *found = memmem(bytes + skip, key.size - skip, delimiter.data, delimiter.size);
     return slice_of(bytes, found != NULL ? (size_t)(found - bytes) + delimiter.size : 0);
 }
 
@@ -177,7 +183,7 @@ static enum err add_if_changed(struct listing *listing, struct slice key,
 /* Adds a key of the view, or its folder. */
 static enum err add_entry(struct listing *listing, struct slice key, struct version *version)
 {
-    struct slice folder = folder_of(listing->query, key);
+    struct slice folder = folder_of(listing, key);
     enum err err = OK;
     if (listing->query->count_only)
         listing->result->n++;
@@ -256,7 +262,7 @@ static enum err count_many(struct listing *listing)
 /* Any key shows that its folder exists, so a live key need not wait behind the deleted ones. */
 static enum err try_live_key_first(struct listing *listing)
 {
-    struct slice folder = folder_of(listing->query, listing->deleted.key);
+    struct slice folder = folder_of(listing, listing->deleted.key);
     bool is_in_folder =
         folder.size > 0 && !listing->live.ended && slice_has_prefix(listing->live.key, folder);
     return is_in_folder ? visit(listing, &listing->live) : OK;
@@ -335,9 +341,9 @@ static enum err walk_rest(struct listing *listing)
         return OK;
     }
     listing->has_leapt = false;
-    work_spend(listing->work,
-               WORK_LOOKUP + key_extra_work(range.after) + key_extra_work(range.lower));
     enum err err = walk_open(&listing->live, &mvcc->tables, TABLE_KEYS, &range);
+    mvcc_spend(mvcc, listing->work,
+               WORK_LOOKUP + key_extra_work(range.after) + key_extra_work(range.lower));
     if (err == OK && !is_latest && !kv_position_before(mvcc->last_delete, listing->view)) {
         work_spend(listing->work, query->delimiter.size > 0 ? WORK_LOOKUP : 0);
         err = walk_open(&listing->deleted, &mvcc->tables, TABLE_DELETED, &range);
@@ -354,7 +360,7 @@ enum err mvcc_list(struct mvcc *mvcc, struct kv_position view, const struct list
 {
     struct pattern pattern;
     struct listing listing = { mvcc, view, query, result, work, .deleted.ended = true };
-    struct slice folder = folder_of(query, query->after);
+    struct slice folder = folder_of(&listing, query->after);
     enum err err = mvcc_check_view(mvcc, view);
     if (err != OK)
         return err;

@@ -323,6 +323,8 @@ static enum err load(struct state_lmdb *state, enum state_table table, struct sl
     bool is_copy = copy != NULL && (uintptr_t)stored.data - (uintptr_t)copy->data < copy->size;
     enum err err = value_load(table, key, stored, value);
     state->base.waited_us += page_waits_note(is_copy ? state->parts.first : stored.data);
+    if (key.size > KEY_SEGMENT_SIZE)
+        state->base.verified_segments += key_segments(key) - 1;
     if (err == OK)
         return OK;
     char printed[512];
