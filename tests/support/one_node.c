@@ -16,24 +16,25 @@ struct one_node {
     struct state_store *state;
     struct network network;
     bool wake, storage;
+    uint64_t skipped_ms; /* added to all clocks */
 };
 
 static uint64_t now_ms(void *arg)
 {
-    (void)arg;
-    return clock_monotonic_ms();
+    const struct one_node *one = arg;
+    return clock_monotonic_ms() + one->skipped_ms;
 }
 
 static uint64_t now_us(void *arg)
 {
-    (void)arg;
-    return clock_monotonic_us();
+    const struct one_node *one = arg;
+    return clock_monotonic_us() + 1000 * one->skipped_ms;
 }
 
 static uint64_t wall_ms(void *arg)
 {
-    (void)arg;
-    return clock_wall_ms();
+    const struct one_node *one = arg;
+    return clock_wall_ms() + one->skipped_ms;
 }
 
 static void wake(void *arg)
@@ -83,6 +84,11 @@ static void forget_no_peer(struct network *network, raft_id id)
 
 struct one_node *one_node_new(void)
 {
+    return one_node_new_with_state(NULL);
+}
+
+struct one_node *one_node_new_with_state(struct state_store *state)
+{
     static const struct network_ops ops = { send_nothing, flush_nothing, linger_nothing, set_no_peer, forget_no_peer, NULL };
     struct one_node *one = memory_new(sizeof *one);
     struct node_host host = { .now_ms = now_ms,
@@ -118,7 +124,7 @@ struct one_node *one_node_new(void)
     snprintf(config.members[0].raft_addr, sizeof config.members[0].raft_addr, "node1.example:9001");
     one->disk = memory_disk_new(&config.identity);
     one->log = log_memory_open(one->disk, &storage);
-    one->state = state_memory_open(one->disk, &storage);
+    one->state = state != NULL ? state : state_memory_open(one->disk, &storage);
     enum err err =
         node_new(&config, &host, one->log, one->state, NULL, &one->network, &one->node, message);
     ck_assert_msg(err == OK, "%s", message);
@@ -141,7 +147,7 @@ static void turn(void *arg)
         if (one->storage) {
             one->storage = false;
             node_on_storage(one->node);
-        } else if (one->wake || clock_monotonic_ms() >= node_deadline(one->node)) {
+        } else if (one->wake || now_ms(one) >= node_deadline(one->node)) {
             one->wake = false;
             node_run(one->node);
         } else {
@@ -158,6 +164,18 @@ struct rest_backend one_node_backend(struct one_node *one)
 struct node *one_node_node(struct one_node *one)
 {
     return one->node;
+}
+
+bool one_node_take_wake(struct one_node *one)
+{
+    bool was_woken = one->wake || one->storage;
+    one->wake = one->storage = false;
+    return was_woken;
+}
+
+void one_node_skip_time(struct one_node *one, uint64_t ms)
+{
+    one->skipped_ms += ms;
 }
 
 void one_node_hold_disk(struct one_node *one, bool held)
