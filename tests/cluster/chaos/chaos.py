@@ -6,7 +6,7 @@
 Eight clients record their requests and responses while faults are injected, alone and combined.  At the end
 all nodes must have the same content, and holdfast-linear must find the history linearizable.  Meanwhile clients
 watch (chaos_watchers.py), compete for a lock (chaos_locks.py) and share a semaphore and jobs (chaos_queues.py), and no node's revision may go backwards
-(chaos_revisions.py).  The seed also chooses
+(chaos_revisions.py).  While the faults stay unchanged, a node that passes /readyz must serve a read (chaos_readiness.py).  The seed also chooses
 the nodes' options (chaos_options.py) and their machine (support/machine.py); the longer the run, the slower that may
 be.  After healing, writes must commit, leases must end and the term must stop growing.  A run in which too
 little happened fails: see `Run.check_coverage`.  A run with drills ends with a real recovery or restore (chaos_split.py).
@@ -30,6 +30,7 @@ import chaos_faults
 import chaos_firewall
 import chaos_members
 import chaos_options
+import chaos_readiness
 import chaos_split
 import chaos_wipes
 import chaos_witness
@@ -168,6 +169,8 @@ class Run:
             self.check_processes()
         if self.cluster.network.kind == "namespaces" and all(fault.is_static for fault in faults):
             chaos_firewall.expect_writes(self)
+        if all(fault.is_static or fault.is_steady for fault in faults):
+            chaos_readiness.expect_ready_nodes_to_read(self)
         for fault in faults:
             fault.end()
         self.heal()
@@ -250,6 +253,7 @@ class Run:
             healed, queues.draining = time.monotonic(), True
             cluster.wait_ready(60)
             self.sample_after_healing()
+            chaos_readiness.expect_ready_nodes_to_read(self)
             locks.wait_for_each_api(healed)
             self.problems += [*queues.problems(lambda query: self.listing(cluster.data_nodes()[0], query))][:5]
         self.problems += pool.shared.problems[:5] + [*locks.problems()][:5]
@@ -425,6 +429,7 @@ class Run:
             (outcomes["unknown"] + outcomes["failed"] > 0, "some requests meet a fault"),
             (outcomes["condition"] > 0, "some conditions fail"),
             (self.counts["revisions observed"] > 100, "the nodes report their revisions"),
+            (self.counts[chaos_readiness.SERVED] > 0, "ready nodes serve reads"),
             (counters["flushes"] > 100, "disk calls are intercepted"),
             (self.cluster.network.kind != "proxy" or counters["connections led through the proxy"] > 0,
              "peer traffic passes the proxy"),

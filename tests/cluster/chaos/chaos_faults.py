@@ -20,6 +20,7 @@ def minority(cluster):
 class Fault:
     name = ""
     is_static = False # it only kills nodes or blocks links, once: see chaos_firewall.expect_writes
+    is_steady = False # it is not static, but also does not change once it has begun: see chaos_readiness.py
 
     def __init__(self, run):
         self.run, self.cluster, self.rng = run, run.cluster, run.rng
@@ -102,7 +103,7 @@ class PowerAll(KillAll):
 
 
 class Restart(Fault):
-    name = "orderly restart"
+    name, is_steady = "orderly restart", True
 
     def begin(self):
         node = self.leader_or_any()
@@ -202,7 +203,7 @@ class Flapping(Fault):
 
 class Latency(Fault):
     """Adds enough latency that several messages are in flight."""
-    name = "far away"
+    name, is_steady = "far away", True
 
     def begin(self):
         nodes = some_of(self.rng, self.cluster.nodes, self.rng.choice((1, len(self.cluster.nodes) // 2 + 1)))
@@ -218,7 +219,7 @@ class Latency(Fault):
 # ---- disks and clocks
 
 class SlowDisk(Fault):
-    name = "slow disk"
+    name, is_steady = "slow disk", True
 
     def begin(self):
         nodes = [self.leader_or_any()] if self.rng.random() < 0.7 else self.cluster.nodes
@@ -241,6 +242,7 @@ class Freeze(Fault):
 
 class BadDisk(Fault):
     """The node must wait for space or exit with its documented status, and recover once the disk works."""
+    is_steady = True
 
     def break_disk(self, node):
         raise NotImplementedError
@@ -271,7 +273,7 @@ class FullDisk(BadDisk):
 
 class WallClock(Fault):
     """The wall clock jumps, and keeps the offset."""
-    name = "wall clock"
+    name, is_steady = "wall clock", True
 
     def begin(self):
         node = self.leader_or_any()
