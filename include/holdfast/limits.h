@@ -8,6 +8,11 @@ enum {
     KEY_SIZE_MAX = 8192, /* the minimum is 1 */
     /* --max-request-size, which only the APIs check.  All limits behind them carry its maximum, so
      * that nodes with different settings work together. */
+    /* Of --write-buffer.  One flush takes at most three quarters of it, and LMDB writes a
+     * transaction of more than 512 MiB in several pieces. */
+    WRITE_BUFFER_BYTES_MAX = 640 * 1024 * 1024,
+    /* Of --degraded-after, unless it is 0: a verdict needs twenty checks, 50 ms apart. */
+    DEGRADED_AFTER_MIN_MS = 1000,
     REQUEST_SIZE_DEFAULT = 1536 * 1024,
     REQUEST_SIZE_MAX = 10 * 1024 * 1024,
     VALUE_SIZE_MAX = REQUEST_SIZE_MAX,

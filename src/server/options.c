@@ -140,6 +140,18 @@ static bool check_optional(const struct options *out, char *why)
     return true;
 }
 
+/* Refuses values that the node would otherwise change or ignore without a word. */
+static bool check_effect(const struct options *out, char *why)
+{
+    if (out->degraded_after_ms > 0 && out->degraded_after_ms < DEGRADED_AFTER_MIN_MS)
+        return reject(why, "degraded-after must be at least %dms, or 0 for never",
+                      DEGRADED_AFTER_MIN_MS);
+    if (out->trace_per_million > 0 && !is_set(out->trace_url))
+        return reject(why, "trace-rate has no effect without trace-collector: add that, or remove "
+                           "trace-rate");
+    return true;
+}
+
 /* Checks that involve several options.  Removes this node's address from the peers: all nodes can
  * be given the same list. */
 static bool check_together(struct options *out, char *why)
@@ -175,7 +187,8 @@ static bool check_together(struct options *out, char *why)
                           "raft-listen different ports",
                           address);
     struct address_list *peers = &out->peers;
-    if (!check_bootstrap(out, why) || !check_tls(out, why) || !check_optional(out, why))
+    if (!check_bootstrap(out, why) || !check_tls(out, why) || !check_optional(out, why) ||
+        !check_effect(out, why))
         return false;
     for (uint32_t i = 0; i < peers->n; i++) {
         if (strcmp(peers->at[i], out->raft_addr) == 0) {
@@ -209,18 +222,27 @@ static enum flags_end find_config(int argc, char **argv, struct options *out, ch
     return end;
 }
 
-/* The last of a repeated flag counts, which would silently leave addresses unserved. */
-static bool check_one_listen_flag(int argc, char **argv, char *why)
+static int count_flag(int argc, char **argv, const char *name)
 {
     int n = 0;
     for (int i = 1; i < argc; i++) {
         const char *value;
         const struct flag *flag = flags_find(options_table, 0, argv[i], &value);
-        n += argv[i][0] == '-' && flag != NULL && strcmp(flag->name, "http-listen") == 0;
+        n += argv[i][0] == '-' && flag != NULL && strcmp(flag->name, name) == 0;
     }
-    return n <= 1 ||
-           reject(why,
-                  "--http-listen is repeated: give it once, with commas between the addresses");
+    return n;
+}
+
+/* The last of a repeated flag counts.  For these lists that would silently drop the earlier
+ * entries.  A wrong list of peers needs no such check, because the other nodes refuse it. */
+static bool check_repeated_lists(int argc, char **argv, char *why)
+{
+    static const char *const lists[] = { "http-listen", "allow-host", "allow-origin", "optional" };
+    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)
+        if (count_flag(argc, argv, lists[i]) > 1)
+            return reject(why, "--%s is repeated: give it once, with commas between its entries",
+                          lists[i]);
+    return true;
 }
 
 /* join overrides the other ways to enter a cluster if they come from a weaker source, so that a new
@@ -265,7 +287,7 @@ enum flags_end options_load(int *argc, char **argv, struct options *out, char *w
         return FLAGS_INVALID;
     if (join_variable != NULL && is_set(join_variable))
         unset_bootstrap(out);
-    if (!set_from_environment(out, why) || !check_one_listen_flag(*argc, argv, why))
+    if (!set_from_environment(out, why) || !check_repeated_lists(*argc, argv, why))
         return FLAGS_INVALID;
     if (flag_joins)
         unset_bootstrap(out);

@@ -117,7 +117,7 @@ static void begin_stop(struct process *process, uint64_t timeout_ms)
     process->stop_deadline_ms = clock_monotonic_ms() + timeout_ms + STOP_GRACE_MS;
     server_forbid_restart();
     if (process->after_removal == REMOVAL_EXIT)
-        systemd_stopping();
+        systemd_stopping(timeout_ms + STOP_GRACE_MS);
     node_status(process->node, &status);
     if (status.role == RAFT_LEADER && has_other_voter(process))
         hand_over(process, timeout_ms);
@@ -594,6 +594,16 @@ static void warn_of_insecure_settings(const struct process *process)
                  "host=%s certificate=%s", host, options->tls_cert);
 }
 
+/* LMDB never maps less than a file already uses. */
+static void warn_if_map_is_larger(const char *option, uint64_t asked_bytes, uint64_t map_bytes)
+{
+    if (asked_bytes > 0 && map_bytes > asked_bytes)
+        log_warn("a file is already larger than its limit, so its present size is the limit",
+                 "option=%s asked=%" PRIu64 " limit=%" PRIu64
+                 " advice=\"raise the option: this node may have no space for writes\"",
+                 option, asked_bytes, map_bytes);
+}
+
 static void run(struct process *process)
 {
     const struct identity *identity = &process->config.identity;
@@ -610,6 +620,11 @@ static void run(struct process *process)
     if (process->config.cache_bytes > process->memory_bytes)
         log_warn("--write-buffer is above the available memory: the node may be killed under load",
                  "advice=\"make it smaller, or leave it out\"");
+    struct node_stats stats;
+    node_stats(process->node, &stats);
+    warn_if_map_is_larger("log-map-size", process->options.log_map_bytes, stats.log.map_bytes);
+    warn_if_map_is_larger("state-map-size", process->options.state_map_bytes,
+                          stats.state.map_bytes);
     server_warn_if_alone(process);
     warn_of_insecure_settings(process);
     watch_signals(process);

@@ -4,6 +4,7 @@
 
 #include <holdfast/clock.h>
 
+#include <inttypes.h>
 #include <signal.h>
 #include <stddef.h>
 #include <stdio.h>
@@ -13,7 +14,10 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-enum { STATUS_BYTES_MAX = 1024 };
+enum {
+    STATUS_BYTES_MAX = 1024,
+    EXIT_MS = 10 * 1000, /* to close the files after the node has stopped */
+};
 
 /* False: the report was not delivered, although there is a service manager. */
 static bool notify(const char *state)
@@ -51,9 +55,12 @@ void systemd_status(const char *text)
         memcpy(delivered, report, sizeof report);
 }
 
-void systemd_stopping(void)
+void systemd_stopping(uint64_t within_ms)
 {
+    char report[64];
+    snprintf(report, sizeof report, "EXTEND_TIMEOUT_USEC=%" PRIu64, 1000 * (within_ms + EXIT_MS));
     notify("STOPPING=1");
+    notify(report);
 }
 
 void systemd_watchdog(uint64_t now_ms)

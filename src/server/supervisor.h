@@ -13,7 +13,8 @@
 void systemd_ready(void);
 /* One line for `systemctl status`. */
 void systemd_status(const char *text);
-void systemd_stopping(void);
+/* The manager then allows this much time for the stop, even if its own timeout is shorter. */
+void systemd_stopping(uint64_t within_ms);
 /* Feeds the watchdog if that is due; to be called from any event loop, several times a second. */
 void systemd_watchdog(uint64_t now_ms);
 

@@ -113,6 +113,20 @@ START_TEST(an_empty_list_of_peers_is_one_node)
 }
 END_TEST
 
+START_TEST(values_that_would_be_capped_or_ignored_are_refused)
+{
+    ck_assert_msg(load("--write-buffer=640MiB", NULL), "%s", why);
+    ck_refused("from 8MiB to 640MiB", "--write-buffer=641MiB", NULL);
+    ck_assert_msg(load("--degraded-after=1s", NULL) && load("--degraded-after=0", NULL), "%s", why);
+    ck_refused("at least 1000ms, or 0", "--degraded-after=999ms", NULL);
+    ck_assert_msg(load("--trace-rate=1", "--trace-collector=http://a", NULL), "%s", why);
+    ck_refused("without trace-collector", "--trace-rate=1", NULL);
+    ck_refused("--allow-host is repeated", "--allow-host=a", "--allow-host=b", NULL);
+    ck_refused("--allow-origin is repeated", "--allow-origin=http://a", "--allow-origin=http://b", NULL);
+    ck_refused("--optional is repeated", "--optional=auth", "--optional=peer-tls", NULL);
+}
+END_TEST
+
 START_TEST(errors_for_invalid_values_name_the_valid_ones)
 {
     ck_refused("did you mean --election-timeout?", "--election-timeot=1s", NULL);
@@ -371,6 +385,7 @@ int main(void)
     tcase_add_test(tests, listen_and_advertised_addresses_may_differ);
     tcase_add_test(tests, an_empty_list_of_peers_is_one_node);
     tcase_add_test(tests, errors_for_invalid_values_name_the_valid_ones);
+    tcase_add_test(tests, values_that_would_be_capped_or_ignored_are_refused);
     tcase_add_test(tests, discovery_sources_are_parsed);
     tcase_add_test(tests, more_than_seven_members_are_refused);
     tcase_add_test(tests, durations_and_sizes_are_parsed);

@@ -121,6 +121,16 @@ static uint64_t take_millionths(const char **text)
     return millionths;
 }
 
+/* In the largest unit that keeps the number whole. */
+static void print_size(uint64_t bytes, char out[32])
+{
+    static const char *const units[] = { "", "KiB", "MiB", "GiB", "TiB" };
+    size_t unit = 0;
+    for (; bytes > 0 && bytes % 1024 == 0 && unit + 1 < sizeof units / sizeof units[0]; unit++)
+        bytes /= 1024;
+    snprintf(out, 32, "%llu%s", (unsigned long long)bytes, units[unit]);
+}
+
 bool value_size(const char *text, uint64_t min, uint64_t max, uint64_t *bytes, char *why)
 {
     const char *at = text;
@@ -132,7 +142,12 @@ bool value_size(const char *text, uint64_t min, uint64_t max, uint64_t *bytes, c
                       "unit such as 64MiB or 1.5GiB",
                       text);
     *bytes = *bytes * unit + millionths * unit / MILLION;
-    return number_within(text, *bytes, min, max, why);
+    if (*bytes >= min && *bytes <= max)
+        return true;
+    char low[32], high[32];
+    print_size(min, low);
+    print_size(max, high);
+    return reject(why, "\"%.100s\" is out of range: it must be from %s to %s", text, low, high);
 }
 
 bool value_flag(const char *text, bool *flag, char *why)

@@ -20,6 +20,7 @@ enum {
     SILENT_MS = 3000,      /* an older report or reply is ignored */
     DISK_IDLE_CHECKS = 10, /* checks without a write before disk samples are discarded */
 };
+_Static_assert(CHECK_MIN_MS *ONSET_CHECKS == DEGRADED_AFTER_MIN_MS, "the option is not rounded up");
 #define CLOCK_APART_MAX_MS (1ULL << 50) /* whatever a peer claims, sums do not overflow */
 
 struct probes {

@@ -6,18 +6,11 @@
 enum {
     APPENDED_FLUSH_BYTES = 4 * 1024 * 1024,
     WORK_FLUSH_BYTES = 4 * WORK_BUFFER_BYTES, /* what a unit of work may add to a flush */
-    /* LMDB writes a transaction of more than 512 MiB in several pieces. */
-    CACHE_BYTES_MAX = 640 * 1024 * 1024,
 };
-
-static uint64_t cache_bytes(const struct node *node)
-{
-    return min_u64(node->config.cache_bytes, CACHE_BYTES_MAX);
-}
 
 static uint64_t due_bytes(const struct node *node)
 {
-    return cache_bytes(node) / 8 * 5;
+    return node->config.cache_bytes / 8 * 5;
 }
 
 static uint64_t rewritten_bytes(const struct node *node, const struct buffer_usage *buffer)
@@ -35,7 +28,7 @@ static uint64_t memory_bytes(const struct node *node, const struct buffer_usage 
 /* The open part, with its pages, may take 3/4.  The rest is for writes during its flush. */
 uint64_t flush_limit_work(const struct node *node, uint64_t work)
 {
-    uint64_t cache = cache_bytes(node);
+    uint64_t cache = node->config.cache_bytes;
     struct buffer_usage open, sealed;
     statemachine_buffer_usage(node->sm, &open, &sealed);
     uint64_t left = min_u64(excess(cache - cache / 4, memory_bytes(node, &open)),
@@ -49,7 +42,8 @@ uint64_t flush_limit_sweep(const struct node *node, uint64_t work)
 {
     struct buffer_usage open, sealed;
     statemachine_buffer_usage(node->sm, &open, &sealed);
-    uint64_t most = statemachine_sealed(node->sm) ? cache_bytes(node) / 8 * 3 : due_bytes(node);
+    uint64_t most =
+        statemachine_sealed(node->sm) ? node->config.cache_bytes / 8 * 3 : due_bytes(node);
     uint64_t left = excess(most, memory_bytes(node, &open));
     uint64_t rows = left / max_u64(space_last_sample(node)->state.space.page_bytes, 1);
     return left == 0 ? 0 : flush_limit_work(node, min_u64(work, 1 + rows * WORK_ROW_MIN));

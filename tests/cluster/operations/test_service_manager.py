@@ -66,6 +66,7 @@ class Service(unittest.TestCase):
             node.process.send_signal(signal.SIGCONT)
             node.stop()
             wait_for("the node announced its end", lambda: self.received("STOPPING=1"))
+            self.assertIn("EXTEND_TIMEOUT_USEC=15500000", self.reports, "the default --stop-timeout, and time to exit")
 
     def test_a_member_is_ready_only_with_a_majority(self):
         with Cluster(2, witness=True) as cluster:
