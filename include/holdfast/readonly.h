@@ -21,6 +21,7 @@ struct directory_scan {
     bool incoming_verified;
     struct snapshot_info incoming_info;
     uint64_t disk_free_bytes, disk_bytes; /* of the file system; disk_bytes 0: it has no size */
+    bool disk_is_quota;                   /* the sizes above are those of a quota */
 };
 
 /* ERR_NOT_FOUND (there is no such directory), ERR_IO, with details in `message`. */

@@ -2,6 +2,7 @@
  * such change is followed by a crash point, where the crash tests kill the process. */
 #include "files.h"
 #include "crash_point.h"
+#include "disk_size.h"
 #include "lmdb/lmdb_env.h"
 #include "lmdb/paced_flush.h"
 
@@ -18,7 +19,6 @@
 #include <sys/ioctl.h>
 #include <sys/param.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 enum {
@@ -131,26 +131,6 @@ void files_remove_environment(int *code, const char *path, const char *name)
     files_remove_directory(code, path, name);
 }
 
-static struct disk_size size_of_disk(int result, const struct statvfs *disk)
-{
-    if (result != 0 || disk->f_blocks == 0)
-        return (struct disk_size){ 0, UINT64_MAX };
-    return (struct disk_size){ (uint64_t)disk->f_blocks * disk->f_frsize,
-                               (uint64_t)disk->f_bavail * disk->f_frsize };
-}
-
-struct disk_size files_disk(int fd)
-{
-    struct statvfs disk;
-    return size_of_disk(fstatvfs(fd, &disk), &disk);
-}
-
-struct disk_size files_disk_at(const char *path)
-{
-    struct statvfs disk;
-    return size_of_disk(statvfs(path, &disk), &disk);
-}
-
 void files_free_beyond_length(int fd)
 {
     struct stat file;
@@ -205,7 +185,7 @@ uint64_t files_own_bytes(const char *file)
 
 static bool is_space_ample(int fd, off_t file_size)
 {
-    return files_disk(fd).free_bytes >= 2 * (uint64_t)file_size;
+    return disk_size_of(fd).free_bytes >= 2 * (uint64_t)file_size;
 }
 
 static void *free_in_steps(void *arg)

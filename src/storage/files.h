@@ -38,13 +38,6 @@ void files_close_paced(int fd);
 /* Waits until all removed files are freed.  Must be called before reporting a lack of space. */
 void files_free_now(void);
 
-/* The size and free space of a file system; 0 and UINT64_MAX if unknown or unlimited (ramfs). */
-struct disk_size {
-    uint64_t total_bytes, free_bytes;
-};
-struct disk_size files_disk(int fd);
-struct disk_size files_disk_at(const char *path);
-
 /* Frees the blocks that were allocated ahead.  Nothing else may lengthen the file meanwhile. */
 void files_free_beyond_length(int fd);
 

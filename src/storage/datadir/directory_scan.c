@@ -1,5 +1,6 @@
 /* directory_scan.c - lists the contents of a data directory, and finds the process that holds its
  * lock, without changing or locking anything. */
+#include "../disk_size.h"
 #include "../files.h"
 #include "../format_version.h"
 #include "../meta_rows.h"
@@ -51,7 +52,7 @@ static void find_incoming(const char *path, struct directory_scan *out)
 
 enum err directory_scan(const char *path, struct directory_scan *out, char *message)
 {
-    struct disk_size disk = files_disk_at(path);
+    struct disk_size disk = disk_size_at(path);
     struct dirent *entry;
     memset(out, 0, sizeof *out);
     enum err err = lmdb_version_check_directory(path, message);
@@ -71,6 +72,7 @@ enum err directory_scan(const char *path, struct directory_scan *out, char *mess
     find_incoming(path, out);
     out->disk_free_bytes = disk.free_bytes;
     out->disk_bytes = disk.total_bytes;
+    out->disk_is_quota = disk.is_quota;
     return OK;
 }
 

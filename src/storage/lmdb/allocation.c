@@ -5,7 +5,9 @@
  * are shared with another file, a commit has moved them, fallocate takes no blocks, or a write to
  * allocated blocks lacks space.  The ballast file keeps that knowledge across restarts. */
 #include "allocation.h"
+#include "../disk_size.h"
 #include "../files.h"
+#include "ballast.h"
 #include "pinned_pages.h"
 
 #include <holdfast/arithmetic.h>
@@ -26,6 +28,11 @@ enum { STEP_BYTES = 1024 * 1024, SMALL_STEP_PAGES = 32, REFUSED_MS = 1000 };
 /* For writes in progress, in the process and in this thread. */
 static atomic_uint_fast64_t claimed_bytes;
 static _Thread_local uint64_t own_claim_bytes;
+
+/* Some quotas are hidden from disk_size_of.  After a quota has refused a write of either store,
+ * both stores assume for a while that little space is free, whatever the file system reports. */
+enum { NEAR_QUOTA_MS = 60 * 1000, NEAR_QUOTA_FREE_BYTES = DISK_RESERVE_BYTES / 4 };
+static atomic_uint_fast64_t near_quota_until_ms;
 
 struct data_file {
     int fd;
@@ -50,7 +57,21 @@ uint64_t allocation_step_bytes(const struct allocation *allocation, MDB_env *env
 
 static uint64_t unclaimed_bytes(int fd)
 {
-    return excess(files_disk(fd).free_bytes, claimed_bytes);
+    return excess(disk_size_of(fd).free_bytes, claimed_bytes);
+}
+
+static void note_refusal(struct allocation *allocation, int code)
+{
+    allocation->refusal = code;
+    if (code == EDQUOT)
+        near_quota_until_ms = clock_monotonic_ms() + NEAR_QUOTA_MS;
+}
+
+/* Lowers the reported free space to what may be assumed near a hidden quota. */
+static uint64_t assumed_free_bytes(uint64_t reported_bytes)
+{
+    bool is_near_quota = clock_monotonic_ms() < near_quota_until_ms;
+    return is_near_quota ? MIN(reported_bytes, NEAR_QUOTA_FREE_BYTES) : reported_bytes;
 }
 
 /* For LMDB's header, which it writes after the flush.  A lack of space would be fatal then. */
@@ -59,10 +80,36 @@ static uint64_t margin_bytes(const struct allocation *allocation, MDB_env *env)
     return allocation_step_bytes(allocation, env) / 2;
 }
 
-static void publish_ballast(struct allocation *allocation)
+static void publish_ballast(struct allocation *allocation, MDB_env *env)
 {
-    allocation->spare_bytes =
-        MIN(ballast_bytes(allocation->ballast), allocation->wanted_spare_bytes);
+    allocation->spare_bytes = MIN(ballast_bytes(lmdb_path(env)), allocation->wanted_spare_bytes);
+}
+
+/* Grows the ballast to `wanted` bytes, but leaves at least one step of the disk free for the writes
+ * that are about to begin.  Returns 0 or an errno.
+ *
+ * A quota that disk_size_of cannot see shows only when it refuses a piece.  By then the ballast has
+ * taken that last step, so it releases one piece, and pauses before it tries to grow again. */
+static int grow_ballast(struct allocation *allocation, MDB_env *env, uint64_t wanted)
+{
+    const char *path = lmdb_path(env);
+    uint64_t step = allocation_step_bytes(allocation, env);
+    if (ballast_bytes(path) >= wanted)
+        return 0;
+    if (clock_monotonic_ms() < allocation->regrow_ms)
+        return EDQUOT;
+    int code = ballast_create(path);
+    for (uint64_t left = unclaimed_bytes(file_of(env).fd);
+         code == 0 && ballast_bytes(path) < wanted; left -= step) {
+        code = left < 2 * step ? ENOSPC : ballast_grow(path, step);
+        allocation->uncounted_bytes += code == 0 ? step : 0;
+    }
+    if (code == EDQUOT) {
+        allocation->uncounted_bytes += ballast_shrink(path, excess(ballast_bytes(path), 1), step);
+        allocation->regrow_ms = clock_monotonic_ms() + REFUSED_MS;
+    }
+    note_refusal(allocation, code);
+    return code;
 }
 
 /* Brings the ballast to the wanted size, or to the least that lets a node vote and delete. */
@@ -71,19 +118,12 @@ static void resize_ballast(struct allocation *allocation, MDB_env *env)
     uint64_t step = allocation_step_bytes(allocation, env);
     uint64_t least = step + (allocation->is_small ? step : DISK_RESERVE_BYTES / 4);
     uint64_t wanted = allocation->wanted_spare_bytes = MAX(allocation->wanted_spare_bytes, least);
-    if (allocation->ballast < 0)
-        allocation->ballast = ballast_open(lmdb_path(env), true);
-    int fd = allocation->ballast, code = fd < 0 ? errno : 0;
-    uint64_t left = unclaimed_bytes(fd);
-    allocation->uncounted_bytes += ballast_shrink(fd, wanted + step - 1, step);
-    for (; code == 0 && ballast_bytes(fd) < wanted; left -= step) {
-        allocation->refusal = code = left < 2 * step ? ENOSPC : ballast_grow(fd, step);
-        allocation->uncounted_bytes += code == 0 ? step : 0;
-    }
+    allocation->uncounted_bytes += ballast_shrink(lmdb_path(env), wanted + step - 1, step);
+    int code = grow_ballast(allocation, env, wanted);
     if (code == EIO || code == EROFS)
         panic(EXIT_STATUS_IO, "cannot write %s/" BALLAST_FILE ": %s", lmdb_path(env),
               mdb_strerror(code));
-    publish_ballast(allocation);
+    publish_ballast(allocation, env);
 }
 
 /* Also makes the file system's figure true: btrfs counts taken and freed blocks only at its next
@@ -105,7 +145,7 @@ static void return_free_pages(struct allocation *allocation, MDB_env *env)
  * is; on a full disk, every page. */
 static bool is_worth_returning(MDB_env *env, uint64_t bytes)
 {
-    uint64_t disk = unclaimed_bytes(file_of(env).fd);
+    uint64_t disk = assumed_free_bytes(unclaimed_bytes(file_of(env).fd));
     return bytes > MAX(MIN(disk / 16, STEP_BYTES), excess(disk, DISK_RESERVE_BYTES) / 4);
 }
 
@@ -115,16 +155,16 @@ static void return_free_pages_if_due(struct allocation *allocation, MDB_env *env
         return_free_pages(allocation, env);
 }
 
-/* Takes `ballast`: a descriptor, or -1 to create the file. */
-static void change_to_ballast(struct allocation *allocation, MDB_env *env, int ballast)
+static void change_to_ballast(struct allocation *allocation, MDB_env *env)
 {
     struct data_file file = file_of(env);
-    if (ballast < 0 && !allocation->copies_on_write)
+    const char *path = lmdb_path(env);
+    if (!allocation->copies_on_write && !files_exist(path, BALLAST_FILE))
         log_info("the file system copies on write; keeping spare blocks in a ballast file",
-                 "path=%s/" BALLAST_FILE, lmdb_path(env));
+                 "path=%s/" BALLAST_FILE, path);
     files_free_beyond_length(file.fd);
-    allocation->ballast = ballast;
-    allocation->wanted_spare_bytes = ballast_bytes(ballast) + excess(file.block_bytes, file.length);
+    ballast_empty_if_sparse(path);
+    allocation->wanted_spare_bytes = ballast_bytes(path) + excess(file.block_bytes, file.length);
     allocation->unreturned_bytes = file.block_bytes;
     allocation->returned_before = 0;
     resize_ballast(allocation, env);
@@ -139,7 +179,7 @@ static void look_for_copying(struct allocation *allocation, MDB_env *env)
     bool has_moved = allocation->headers != 0 && place.id != 0 && place.id != allocation->headers;
     allocation->headers = place.id;
     if (place.is_shared || has_moved)
-        change_to_ballast(allocation, env, -1);
+        change_to_ballast(allocation, env);
 }
 
 bool allocation_begin_write(struct allocation *allocation, MDB_env *env, uint64_t bytes)
@@ -148,7 +188,7 @@ bool allocation_begin_write(struct allocation *allocation, MDB_env *env, uint64_
         return true;
     own_claim_bytes = bytes + margin_bytes(allocation, env);
     uint64_t others = atomic_fetch_add(&claimed_bytes, own_claim_bytes);
-    if (others + own_claim_bytes <= files_disk(file_of(env).fd).free_bytes)
+    if (others + own_claim_bytes <= disk_size_of(file_of(env).fd).free_bytes)
         return true;
     allocation_end_write();
     return false;
@@ -178,8 +218,8 @@ void allocation_on_commit(struct allocation *allocation, MDB_env *env, uint64_t 
     allocation->uncounted_bytes += grown_bytes;
     allocation->unreturned_bytes += freed_bytes;
     return_free_pages_if_due(allocation, env);
-    uint64_t deficit =
-        excess(DISK_RESERVE_BYTES + STEP_BYTES, files_disk(file_of(env).fd).free_bytes);
+    uint64_t disk = assumed_free_bytes(disk_size_of(file_of(env).fd).free_bytes);
+    uint64_t deficit = excess(DISK_RESERVE_BYTES + STEP_BYTES, disk);
     allocation->wanted_spare_bytes =
         excess(allocation->wanted_spare_bytes, MIN(grown_bytes, deficit));
     resize_ballast(allocation, env);
@@ -189,8 +229,8 @@ void allocation_on_commit(struct allocation *allocation, MDB_env *env, uint64_t 
 bool allocation_make_space(struct allocation *allocation, MDB_env *env, uint64_t bytes, int code)
 {
     if (code != EFBIG && !allocation->copies_on_write)
-        change_to_ballast(allocation, env, -1);
-    allocation->refusal = code;
+        change_to_ballast(allocation, env);
+    note_refusal(allocation, code);
     if (code == EFBIG)
         return false;
     int fd = file_of(env).fd;
@@ -198,17 +238,17 @@ bool allocation_make_space(struct allocation *allocation, MDB_env *env, uint64_t
         allocation->returned_before = 0;
     return_free_pages(allocation, env);
     uint64_t needed = bytes + margin_bytes(allocation, env);
-    uint64_t spare = ballast_bytes(allocation->ballast);
+    uint64_t spare = ballast_bytes(lmdb_path(env));
     /* After a failed write, the file system's figure is not to be trusted. */
     uint64_t missing = code != 0 ? MIN(needed, spare) : excess(needed, unclaimed_bytes(fd));
     if (missing > spare)
         return false;
     if (missing > 0)
-        allocation->uncounted_bytes += ballast_shrink(allocation->ballast, spare - missing,
-                                                      allocation_step_bytes(allocation, env));
+        allocation->uncounted_bytes +=
+            ballast_shrink(lmdb_path(env), spare - missing, allocation_step_bytes(allocation, env));
     if (code == 0)
         return_free_pages(allocation, env);
-    publish_ballast(allocation);
+    publish_ballast(allocation, env);
     return code == 0 || missing > 0;
 }
 
@@ -218,10 +258,11 @@ bool allocation_wait_for_lock_page(const char *file)
     static _Atomic uint64_t log_from_ms;
     char copy[ENV_PATH_MAX];
     snprintf(copy, sizeof copy, "%s", file);
-    int fd = ballast_open(dirname(copy), true);
-    if (fd < 0 && !lmdb_is_disk_full(errno))
+    const char *path = dirname(copy);
+    int code = ballast_create(path); /* from now on the store knows that it needs a ballast */
+    if (code != 0 && !lmdb_is_disk_full(code))
         return false;
-    if (ballast_shrink(fd, excess(ballast_bytes(fd), 1), STEP_BYTES) == 0) {
+    if (ballast_shrink(path, excess(ballast_bytes(path), 1), STEP_BYTES) == 0) {
         if (clock_monotonic_ms() >= log_from_ms) {
             log_from_ms = clock_monotonic_ms() + LOG_AGAIN_MS;
             log_recurring(LOG_LEVEL_ERROR, "no space; a write is blocked until space is freed",
@@ -229,8 +270,6 @@ bool allocation_wait_for_lock_page(const char *file)
         }
         usleep(REFUSED_MS * 1000);
     }
-    if (fd >= 0)
-        close(fd);
     return true;
 }
 
@@ -247,7 +286,7 @@ static bool lacks_allocated_blocks(const struct allocation *allocation, MDB_env 
 {
     struct data_file file = file_of(env);
     return !allocation->copies_on_write && file.block_bytes < allocation->owned_bytes &&
-           files_disk(file.fd).total_bytes > 0;
+           disk_size_of(file.fd).total_bytes > 0;
 }
 
 /* Rounding down leaves out the file system's own blocks.  Allocating fills the holes of a sparse
@@ -267,24 +306,19 @@ static void find_owned_blocks(struct allocation *allocation, MDB_env *env)
 
 void allocation_find(struct allocation *allocation, MDB_env *env)
 {
-    if (allocation->copies_on_write) /* of the replaced file */
-        ballast_shrink(allocation->ballast, 0, 1);
-    allocation_fini(allocation);
     allocation->requested_bytes = allocation->requested_spare_bytes = 0;
-    allocation->refused_until_ms = 0;
+    allocation->refused_until_ms = allocation->regrow_ms = 0;
     allocation->headers = 0;
-    int ballast = ballast_open(lmdb_path(env), false);
-    if (ballast >= 0 || allocation->copies_on_write)
-        change_to_ballast(allocation, env, ballast);
+    if (allocation->copies_on_write || files_exist(lmdb_path(env), BALLAST_FILE))
+        change_to_ballast(allocation, env);
     look_for_copying(allocation, env);
     if (!allocation->copies_on_write)
         find_owned_blocks(allocation, env);
 }
 
-void allocation_fini(struct allocation *allocation)
+void allocation_release_ballast(struct allocation *allocation, MDB_env *env)
 {
-    if (allocation->copies_on_write && allocation->ballast >= 0)
-        close(allocation->ballast);
+    ballast_shrink(lmdb_path(env), 0, allocation_step_bytes(allocation, env));
 }
 
 static uint64_t writable_bytes(const struct allocation *allocation, MDB_env *env)
@@ -303,7 +337,7 @@ uint64_t allocation_grow(struct allocation *allocation, MDB_env *env, uint64_t b
         bytes = howmany(MAX(bytes, file.length), step) * step;
         /* Asks first, because ext4 keeps the blocks of a failed attempt. */
         bool fits =
-            excess(bytes, file.block_bytes) + reserve_bytes <= files_disk(file.fd).free_bytes;
+            excess(bytes, file.block_bytes) + reserve_bytes <= disk_size_of(file.fd).free_bytes;
         int refusal = fits ? allocate(file.fd, allocation->owned_bytes, bytes) : ENOSPC;
         allocation->refusal = refusal;
         if (refusal == 0)
@@ -320,7 +354,7 @@ int allocation_prepare(int fd, uint64_t bytes)
     int code = 0;
     if (fstat(fd, &file) != 0)
         return errno;
-    if (excess(bytes, (uint64_t)file.st_blocks * DEV_BSIZE) > files_disk(fd).free_bytes)
+    if (excess(bytes, (uint64_t)file.st_blocks * DEV_BSIZE) > disk_size_of(fd).free_bytes)
         return ENOSPC;
     for (uint64_t at = 0; code == 0 && at < bytes; at += STEP_BYTES)
         code = allocate(fd, at, at + STEP_BYTES);
@@ -364,7 +398,7 @@ void allocation_maintain(struct allocation *allocation, MDB_env *env)
 {
     uint64_t bytes = atomic_exchange(&allocation->requested_bytes, 0);
     if (lacks_allocated_blocks(allocation, env))
-        change_to_ballast(allocation, env, -1);
+        change_to_ballast(allocation, env);
     allocation_on_commit(allocation, env, 0, 0);
     if (bytes > 0 && !serve_request(allocation, env, bytes))
         allocation->refused_until_ms = clock_monotonic_ms() + REFUSED_MS;
@@ -386,7 +420,7 @@ uint64_t allocation_for_snapshot(const char *path, uint64_t map_bytes, uint64_t 
     char ballast[ENV_PATH_MAX];
     bool has_ballast = removed_bytes > 0 && files_join(ballast, path, "state/" BALLAST_FILE) == 0 &&
                        access(ballast, F_OK) == 0;
-    return largest_snapshot(files_disk_at(path).free_bytes, map_bytes,
+    return largest_snapshot(disk_size_at(path).free_bytes, map_bytes,
                             removed_bytes + (has_ballast ? files_own_bytes(ballast) : 0),
                             has_ballast);
 }
@@ -394,7 +428,7 @@ uint64_t allocation_for_snapshot(const char *path, uint64_t map_bytes, uint64_t 
 uint64_t allocation_disk_without(MDB_env *env)
 {
     struct data_file file = file_of(env);
-    return MIN(files_disk(file.fd).free_bytes, INT64_MAX) + file.block_bytes;
+    return MIN(disk_size_of(file.fd).free_bytes, INT64_MAX) + file.block_bytes;
 }
 
 void allocation_measure(struct allocation *allocation, MDB_env *env, uint64_t used_bytes,
@@ -405,7 +439,9 @@ void allocation_measure(struct allocation *allocation, MDB_env *env, uint64_t us
         copies_on_write ? used_bytes + allocation->spare_bytes : allocation->owned_bytes;
     uint64_t map = lmdb_map_bytes(env);
     struct data_file file = file_of(env);
-    uint64_t disk = files_disk(file.fd).free_bytes;
+    struct disk_size size = disk_size_of(file.fd);
+    uint64_t disk = size.free_bytes;
+    enum shortage shortage = shortage_of(allocation->refusal, NULL);
     allocation->measured_used_bytes = used_bytes;
     *out = (struct store_space){
         .allocated_bytes = excess(MIN(owned, map), allocation_step_bytes(allocation, env)),
@@ -416,6 +452,6 @@ void allocation_measure(struct allocation *allocation, MDB_env *env, uint64_t us
         .file_bytes = file.length,
         .page_bytes = lmdb_page_bytes(env),
         .copies_on_write = copies_on_write,
-        .shortage = shortage_of(allocation->refusal, NULL),
+        .shortage = shortage == SHORTAGE_BLOCKS && size.is_quota ? SHORTAGE_DISK_QUOTA : shortage,
     };
 }

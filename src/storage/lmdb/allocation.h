@@ -9,7 +9,7 @@
  * The tail is for LMDB's list of free pages, and for transactions that free space.
  *
  * Those blocks are worth nothing if the file system copies on write, which a snapshot can bring
- * about at any moment.  At the first sign of that, a ballast file (ballast.c) holds the blocks
+ * about at any moment.  At the first sign of that, a ballast file (ballast.h) holds the blocks
  * instead, and free pages go back to the file system:
  *
  *     | pages in use |  +  | ballast                            | tail |
@@ -33,10 +33,10 @@ struct allocation {
     bool is_small;      /* a witness's file: its steps and its tail are a few pages */
     uint64_t headers;   /* where the disk had LMDB's two header pages; 0: not known */
 
-    atomic_bool copies_on_write; /* the rest is used only then */
-    int ballast;                 /* its descriptor; -1: it could not be created yet */
+    atomic_bool copies_on_write;                             /* the rest is used only then */
     atomic_uint_fast64_t spare_bytes, requested_spare_bytes; /* in the ballast */
     uint64_t wanted_spare_bytes;
+    uint64_t regrow_ms; /* after a refusal by a quota, the ballast does not grow before this time */
     uint64_t measured_used_bytes; /* the loop's */
     uint64_t uncounted_bytes;     /* taken or released, perhaps not yet in the disk's figure */
     uint64_t unreturned_bytes;    /* freed pages that may still have blocks */
@@ -51,7 +51,8 @@ uint64_t allocation_step_bytes(const struct allocation *allocation, MDB_env *env
 bool allocation_wait_for_lock_page(const char *file);
 /* Measures a newly opened file's blocks. */
 void allocation_find(struct allocation *allocation, MDB_env *env);
-void allocation_fini(struct allocation *allocation);
+/* Releases the ballast of a file that is about to be replaced; the new file gets its own. */
+void allocation_release_ballast(struct allocation *allocation, MDB_env *env);
 /* Grows to `bytes`, or to the size of the map, if that leaves `reserve_bytes` of the disk free.
  * Returns how far the file may be written now.  Both include the tail. */
 uint64_t allocation_grow(struct allocation *allocation, MDB_env *env, uint64_t bytes,
@@ -89,18 +90,5 @@ int allocation_prepare(int fd, uint64_t bytes);
 /* The largest snapshot that can be received on the file system of `path`, if a file with
  * `removed_bytes` of blocks may be removed for it. */
 uint64_t allocation_for_snapshot(const char *path, uint64_t map_bytes, uint64_t removed_bytes);
-
-/* ---- ballast.c: a file without contents next to data.mdb, which holds a store's spare blocks
- * where the data file cannot: on a file system that needs new blocks to overwrite old ones */
-
-#define BALLAST_FILE "ballast"
-
-/* Opens the ballast of the environment in `path`.  A descriptor, or -1 and errno. */
-int ballast_open(const char *path, bool create);
-uint64_t ballast_bytes(int fd);
-/* Adds one piece.  0 or errno. */
-int ballast_grow(int fd, uint64_t piece_bytes);
-/* Releases whole pieces, until at most `bytes` are left.  Returns the bytes that it released. */
-uint64_t ballast_shrink(int fd, uint64_t bytes, uint64_t piece_bytes);
 
 #endif

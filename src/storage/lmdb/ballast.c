@@ -1,10 +1,18 @@
-/* ballast.c - allocates each piece with a call of its own, because btrfs frees the blocks of one
- * call only all together. */
+/* ballast.c - allocates and releases the blocks of a ballast file.
+ *
+ * Each piece is allocated by a call of its own, because btrfs frees the blocks of one call only all
+ * together.
+ *
+ * Releasing must work when nothing else does.  Shortening a file writes metadata, and btrfs refuses
+ * that once a quota or its space for metadata is used up.  Removing a file is always allowed.  So a
+ * ballast that cannot be shortened is removed, and made again with the smaller size. */
+#include "ballast.h"
 #include "../files.h"
-#include "allocation.h"
 #include "lmdb_env.h"
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/clock.h>
+#include <holdfast/panic.h>
 
 #include <errno.h>
 #include <fcntl.h>
@@ -13,44 +21,113 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-static uint64_t block_bytes(int fd)
+struct ballast_size {
+    uint64_t length, block_bytes;
+};
+
+/* Both numbers are 0 if the file does not exist. */
+static struct ballast_size size_of(const char *path)
 {
+    char name[ENV_PATH_MAX];
     struct stat file;
-    return fstat(fd, &file) == 0 ? (uint64_t)file.st_blocks * DEV_BSIZE : 0;
+    if (files_join(name, path, BALLAST_FILE) != 0 || lstat(name, &file) != 0 ||
+        !S_ISREG(file.st_mode))
+        return (struct ballast_size){ 0, 0 };
+    return (struct ballast_size){ (uint64_t)file.st_size, (uint64_t)file.st_blocks * DEV_BSIZE };
 }
 
-int ballast_open(const char *path, bool create)
+static int open_or_create(const char *path)
 {
-    int fd = files_open(path, BALLAST_FILE, O_RDWR | O_NOFOLLOW | (create ? O_CREAT : 0));
-    if (fd >= 0 && block_bytes(fd) < ballast_bytes(fd)) /* a sparse copy */
-        ballast_shrink(fd, 0, 1);
-    return fd;
+    return files_open(path, BALLAST_FILE, O_RDWR | O_NOFOLLOW | O_CREAT);
 }
 
-uint64_t ballast_bytes(int fd)
+int ballast_create(const char *path)
 {
-    struct stat file;
-    return fstat(fd, &file) == 0 ? (uint64_t)file.st_size : 0;
+    int fd = open_or_create(path);
+    if (fd < 0)
+        return errno;
+    close(fd);
+    return 0;
 }
 
-/* Where fallocate is missing or takes no blocks, as on ZFS, it writes incompressible bytes. */
-int ballast_grow(int fd, uint64_t piece_bytes)
+void ballast_empty_if_sparse(const char *path)
 {
-    uint64_t length = ballast_bytes(fd), blocks = block_bytes(fd);
-    int code = fallocate(fd, 0, (off_t)length, (off_t)piece_bytes) == 0 ? 0 : errno;
-    if (!lmdb_is_disk_full(code) && (code != 0 || block_bytes(fd) < blocks + piece_bytes)) {
+    struct ballast_size size = size_of(path);
+    if (size.block_bytes < size.length)
+        ballast_shrink(path, 0, 1);
+}
+
+uint64_t ballast_bytes(const char *path)
+{
+    return size_of(path).length;
+}
+
+/* Returns 0 or an errno.  After a failure, the file may have a part of the piece. */
+static int append_piece(const char *path, uint64_t piece_bytes)
+{
+    int fd = open_or_create(path);
+    if (fd < 0)
+        return errno;
+    struct ballast_size before = size_of(path);
+    int code = fallocate(fd, 0, (off_t)before.length, (off_t)piece_bytes) == 0 ? 0 : errno;
+    bool has_blocks = code == 0 && size_of(path).block_bytes >= before.block_bytes + piece_bytes;
+    /* Some file systems lack fallocate, and on ZFS it takes no blocks.  Random bytes take blocks
+     * even if the file system compresses. */
+    if (!has_blocks && !lmdb_is_disk_full(code)) {
         void *noise = memory_new(piece_bytes);
         random_bytes(noise, piece_bytes);
-        code = files_write(fd, noise, piece_bytes, length);
+        code = files_write(fd, noise, piece_bytes, before.length);
         free(noise);
     }
-    if (code != 0)
-        ballast_shrink(fd, length, piece_bytes);
+    close(fd);
     return code;
 }
 
-uint64_t ballast_shrink(int fd, uint64_t bytes, uint64_t piece_bytes)
+int ballast_grow(const char *path, uint64_t piece_bytes)
 {
-    uint64_t length = ballast_bytes(fd), left = bytes / piece_bytes * piece_bytes;
-    return left < length && ftruncate(fd, (off_t)left) == 0 ? length - left : 0;
+    uint64_t length = ballast_bytes(path);
+    int code = append_piece(path, piece_bytes);
+    if (code != 0)
+        ballast_shrink(path, length, piece_bytes);
+    return code;
+}
+
+/* Returns 0 or an errno.  Needs no descriptor, so it also works in a process that has none left. */
+static int shorten(const char *path, uint64_t length)
+{
+    char name[ENV_PATH_MAX];
+    if (ballast_bytes(path) <= length || files_join(name, path, BALLAST_FILE) != 0)
+        return 0;
+    return truncate(name, (off_t)length) == 0 ? 0 : errno;
+}
+
+/* btrfs makes the blocks available only with its next commit, which syncfs forces. */
+static bool remove_and_sync(const char *path)
+{
+    int code = 0;
+    files_remove(&code, path, BALLAST_FILE);
+    int directory = files_open(path, ".", O_RDONLY | O_DIRECTORY);
+    if (directory >= 0) {
+        syncfs(directory);
+        close(directory);
+    }
+    return code == 0;
+}
+
+uint64_t ballast_shrink(const char *path, uint64_t bytes, uint64_t piece_bytes)
+{
+    uint64_t before = ballast_bytes(path), target = bytes / piece_bytes * piece_bytes;
+    while (lmdb_is_disk_full(shorten(path, target)) && remove_and_sync(path)) {
+        int code = ballast_create(path);
+        uint64_t made = 0;
+        while (code == 0 && made < target && (code = append_piece(path, piece_bytes)) == 0)
+            made += piece_bytes;
+        /* If even the smaller ballast does not fit, the file system is full again.  The next round
+         * gives up one more piece, which leaves space for the caller's write. */
+        if (code != 0)
+            target = excess(made, piece_bytes);
+        if (made == 0)
+            break;
+    }
+    return excess(before, ballast_bytes(path));
 }

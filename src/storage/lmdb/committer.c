@@ -61,7 +61,6 @@ void committer_attach(struct committer *committer, const char *name, MDB_env *en
 void committer_fini(struct committer *committer)
 {
     free(committer->unlisted);
-    allocation_fini(&committer->allocation);
 }
 
 static void withhold_freed_pages(struct committer *committer, MDB_txn *txn)

@@ -145,6 +145,7 @@ static bool write_job(struct state_lmdb *state, struct state_job *job)
 static void swap_state(struct state_lmdb *state)
 {
     char message[STORAGE_MESSAGE_MAX];
+    allocation_release_ballast(&state->committer.allocation, state->committer.env);
     int code = swap_in(state->directory);
     if (code != 0)
         panic(EXIT_STATUS_IO, "cannot install a snapshot in %s: %s", state->directory,

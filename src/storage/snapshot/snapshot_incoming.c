@@ -7,6 +7,7 @@
 #include "../crash_point.h"
 #include "../files.h"
 #include "../lmdb/allocation.h"
+#include "../lmdb/ballast.h"
 #include "../pages/page_check.h"
 #include "../writer_thread.h"
 #include "snapshot_private.h"

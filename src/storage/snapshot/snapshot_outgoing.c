@@ -3,6 +3,7 @@
  * A first scan verifies the rows, finds the size and checksum to announce, and marks where each
  * block begins.  A read encodes its blocks again from their marks. */
 #include "../crash_point.h"
+#include "../disk_size.h"
 #include "../files.h"
 #include "../writer_thread.h"
 #include "snapshot_private.h"
@@ -174,7 +175,7 @@ enum err outgoing_spool(struct outgoing *out, const char *path)
 {
     struct slice part = { 0 };
     int code = 0;
-    if (out->size * SPOOL_SPACE_PART + DISK_RESERVE_BYTES > files_disk_at(path).free_bytes)
+    if (out->size * SPOOL_SPACE_PART + DISK_RESERVE_BYTES > disk_size_at(path).free_bytes)
         return lmdb_err(ENOSPC);
     if ((out->fd = files_open(path, SPOOL_FILE, O_RDWR | O_CREAT | O_NOFOLLOW)) < 0)
         return lmdb_err(errno);

@@ -92,6 +92,9 @@ static void check_disk(struct directory_check *check)
     const struct directory_scan *found = &check->directory;
     const uint64_t critical = (uint64_t)64 << 20, low = (uint64_t)1 << 30;
     const char *available = SIZE_TEXT(found->disk_free_bytes), *all = SIZE_TEXT(found->disk_bytes);
+    const char *advice =
+        found->disk_is_quota ? shortage_advice(SHORTAGE_DISK_QUOTA) : "free some disk space";
+    const char *scope = found->disk_is_quota ? " under the file system's quota" : "";
     if (found->disk_bytes == 0)
         passed(check->report, "disk", "the file system has no size: only the maps limit the files");
     else if (shortage_of(ENOSPC, check->path) == SHORTAGE_INODES)
@@ -99,13 +102,13 @@ static void check_disk(struct directory_check *check)
                 "%s: the node cannot receive a snapshot or defragment",
                 shortage_cause(SHORTAGE_INODES));
     else if (found->disk_free_bytes < critical)
-        problem(check->report, "disk", "free some disk space",
-                "%s of %s are free: writes are refused once the files must grow", available, all);
+        problem(check->report, "disk", advice,
+                "%s of %s are free%s: writes are refused once the files must grow", available, all,
+                scope);
     else if (found->disk_free_bytes < low && found->disk_free_bytes < found->disk_bytes / 4)
-        warning(check->report, "disk", "free some disk space", "only %s of %s are free", available,
-                all);
+        warning(check->report, "disk", advice, "only %s of %s are free%s", available, all, scope);
     else
-        passed(check->report, "disk", "%s of %s are free", available, all);
+        passed(check->report, "disk", "%s of %s are free%s", available, all, scope);
 }
 
 /* ---- the environments */

@@ -7,7 +7,8 @@ import unittest
 
 from support import ram_disk
 from support.cluster import PATIENT, Cluster, main, wait_for
-from support.volume import Disk
+from support.commands import run
+from support.volume import BtrfsQuota, Disk
 
 setUpModule = ram_disk.use_in_module
 
@@ -17,11 +18,13 @@ VALUE = b"v" * 500_000
 
 class CopyOnWrite(unittest.TestCase):
     @contextlib.contextmanager
-    def node_on(self, kind):
+    def node_on(self, kind, quota=None):
+        """`quota`: None, "visible" or "hidden"."""
         with contextlib.ExitStack() as stack:
             cluster = stack.push(Cluster(1, "--flush-interval=100ms", environment=PATIENT))
             self.node = cluster.nodes[0]
-            self.disk = stack.enter_context(Disk(self.node.data, kind, 64))
+            disk = BtrfsQuota(self.node.data, 64, quota == "hidden") if quota else Disk(self.node.data, kind, 64)
+            self.disk = stack.enter_context(disk)
             cluster.start().wait_ready()
             yield
 
@@ -45,13 +48,67 @@ class CopyOnWrite(unittest.TestCase):
     def free_bytes(self):
         return self.node.status()["space"]["free_bytes"]
 
+    def expect_refill(self, first):
+        refilled = itertools.accumulate(self.fill(f"again{i}") for i in itertools.count())
+        wait_for("the space can be filled again", lambda: next(refilled) > 0.8 * first)
+
     def test_deleting_returns_the_space_on_btrfs(self):
         with self.node_on("btrfs"):
             first = self.fill("first")
             self.assertGreater(first, 16 * MIB)
             self.delete("first")
-            refilled = itertools.accumulate(self.fill(f"again{i}") for i in itertools.count())
-            wait_for("the space can be filled again", lambda: next(refilled) > 0.8 * first)
+            self.expect_refill(first)
+
+    def test_a_quota_of_btrfs_counts_as_the_size_of_the_disk(self):
+        with self.node_on("btrfs", "visible"):
+            self.assertLess(self.free_bytes(), 64 * MIB)
+            first = self.fill("first")
+            self.assertGreater(first, 16 * MIB)
+            self.assertIn("quota", self.node.put("more", VALUE * 2).json()["error"]["message"])
+            self.assertEqual(self.node.stop(), 0)
+            self.assertIn("under the file system's quota", run("doctor", f"--data-dir={self.node.data}").stdout)
+            self.node.start().cluster.wait_leader()
+            self.delete("first")
+            self.expect_refill(first)
+
+    def test_a_hidden_quota_of_btrfs_blocks_no_delete(self):
+        """A node cannot keep a margin below a quota that it cannot see.  If the quota ends between a flush and its
+        header, the node must exit with status 74, and must work when it is started again."""
+        def request(method, target, body=None):
+            try:
+                return self.node.request(method, target, body).status
+            except OSError:
+                self.assertEqual(self.node.process.wait(), 74)
+                self.node.process.ended_by_us = True
+                self.node.start()
+                wait_for("it answers again", self.node.status)
+                return None
+
+        with self.node_on("btrfs", "hidden"):
+            keys = (f"/kv/big/{i}?raw" for i in itertools.count())
+            for _ in range(2):
+                wait_for("a large value fits", lambda: request("PUT", next(keys), VALUE) == 200)
+                while request("PUT", next(keys), VALUE) != 503:
+                    pass
+                for prefix in *(f"absent{i}" for i in range(50)), "big/":
+                    target = f"/kv?prefix={prefix}"
+                    self.assertEqual(request("DELETE", target) or request("DELETE", target), 200)
+
+    def test_the_ballast_is_released_although_btrfs_refuses_to_shorten_it(self):
+        with self.node_on("btrfs", "visible"):
+            for key in "gone/1", "later/1", "kept":
+                self.assertEqual(self.node.put(key, VALUE).status, 200)
+            self.wait_flushed()
+            self.disk.use_up_quota()
+            self.delete("gone")
+            self.wait_flushed()
+            self.node.kill()
+            self.disk.use_up_quota()
+            self.disk.set_quota(63)
+            self.node.start().cluster.wait_leader()
+            self.delete("later")
+            self.wait_flushed()
+            self.assertEqual(self.node.get("kept").body, VALUE)
 
     def test_a_copy_on_xfs_keeps_the_space_of_deleted_keys_until_it_is_removed(self):
         with self.node_on("xfs"):

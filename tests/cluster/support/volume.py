@@ -95,6 +95,38 @@ class Disk:
             self.update_figures()
 
 
+class BtrfsQuota(Disk):
+    """A btrfs at `path` that is far from full, but whose subvolume has a quota of `mib` MiB.  A hidden quota belongs to
+    a group of subvolumes, and a node cannot read it."""
+
+    def __init__(self, path, mib, is_hidden=False):
+        super().__init__(path, "btrfs", 300)
+        self.quota_mib, self.qgroup = mib, "1/1" if is_hidden else "0/5"
+
+    def __enter__(self):
+        super().__enter__()
+        os.unlink(self.path + "/surplus")
+        commands = [("quota", "enable")]
+        if self.qgroup != "0/5":
+            commands += [("qgroup", "create", self.qgroup), ("qgroup", "assign", "0/5", self.qgroup)]
+        for command in *commands, ("quota", "rescan", "-w"):
+            succeeds("btrfs", *command, self.path)
+        self.set_quota(self.quota_mib)
+        return self
+
+    def set_quota(self, mib):
+        subprocess.run(["btrfs", "qgroup", "limit", f"{mib}M", self.qgroup, self.path], check=True)
+
+    def use_up_quota(self):
+        """Afterwards btrfs refuses even to shorten a file."""
+        with open(f"{self.path}/other-program", "ab", buffering=0) as file:
+            for size in 1 << 20, 1 << 16, 4096:
+                with contextlib.suppress(OSError):
+                    while file.write(bytes(size)):
+                        os.fdatasync(file.fileno())
+        self.update_figures()
+
+
 class Volume:
     def __init__(self, path):
         self.path, self.image = path, path + ".img"

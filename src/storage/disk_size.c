@@ -1,0 +1,112 @@
+/* disk_size.c - asks statvfs for the free space, and btrfs for the quota that statvfs leaves out.
+ *
+ * statvfs includes the project quotas of ext4 and XFS, and the quota of a ZFS dataset.  It ignores
+ * the quota of a btrfs subvolume (its "qgroup"), but Linux 5.9 and later show that quota to every
+ * user in sysfs.  Other quotas remain hidden until the file system refuses an allocation: those of
+ * a user or a group, and a qgroup that spans several subvolumes.  allocation.c handles the refusal.
+ */
+#include "disk_size.h"
+
+#include <holdfast/arithmetic.h>
+
+#include <fcntl.h>
+#include <linux/btrfs.h>
+#include <linux/btrfs_tree.h>
+#include <linux/magic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/ioctl.h>
+#include <sys/statfs.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+static const struct disk_size UNLIMITED = { .total_bytes = 0, .free_bytes = UINT64_MAX };
+
+static struct disk_size from_statvfs(int result, const struct statvfs *disk)
+{
+    if (result != 0 || disk->f_blocks == 0)
+        return UNLIMITED;
+    return (struct disk_size){ .total_bytes = (uint64_t)disk->f_blocks * disk->f_frsize,
+                               .free_bytes = (uint64_t)disk->f_bavail * disk->f_frsize };
+}
+
+/* ---- the quota of a btrfs subvolume */
+
+/* Opens the directory in sysfs that describes the quota of the subvolume that has the file `fd`.
+ * Returns -1 on another file system, and if quotas are not enabled. */
+static int open_qgroup(int fd)
+{
+    struct statfs type;
+    if (fstatfs(fd, &type) != 0 || (uint32_t)type.f_type != BTRFS_SUPER_MAGIC)
+        return -1;
+    struct btrfs_ioctl_fs_info_args file_system = { 0 };
+    /* A lookup of the subvolume's root directory returns its id, and needs no privilege. */
+    struct btrfs_ioctl_ino_lookup_args subvolume = { .objectid = BTRFS_FIRST_FREE_OBJECTID };
+    if (ioctl(fd, BTRFS_IOC_FS_INFO, &file_system) != 0 ||
+        ioctl(fd, BTRFS_IOC_INO_LOOKUP, &subvolume) != 0)
+        return -1;
+    const unsigned char *id = file_system.fsid;
+    char path[128];
+    snprintf(path, sizeof path,
+             "/sys/fs/btrfs/%02x%02x%02x%02x-%02x%02x-%02x%02x-%02x%02x-%02x%02x%02x%02x%02x%02x"
+             "/qgroups/0_%llu",
+             id[0], id[1], id[2], id[3], id[4], id[5], id[6], id[7], id[8], id[9], id[10], id[11],
+             id[12], id[13], id[14], id[15], (unsigned long long)subvolume.treeid);
+    return open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+}
+
+/* Returns 0 if the file cannot be read. */
+static uint64_t read_number(int directory, const char *name)
+{
+    char text[32] = "";
+    int fd = openat(directory, name, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return 0;
+    ssize_t size = read(fd, text, sizeof text - 1);
+    close(fd);
+    return size > 0 ? strtoull(text, NULL, 10) : 0;
+}
+
+/* Lowers *size to one limit of the qgroup, if that limit is set and leaves less free.
+ *
+ * btrfs adds new blocks to the usage only with its next commit; until then they are in `rsv_data`.
+ * The reservations for metadata are left out: they are far above the real need, and btrfs returns
+ * them by a commit before it refuses a write. */
+static void apply_limit(int qgroup, const char *limit_name, const char *usage_name,
+                        struct disk_size *size)
+{
+    uint64_t limit = read_number(qgroup, limit_name);
+    if (limit == 0)
+        return;
+    uint64_t uncommitted = read_number(qgroup, "rsv_data");
+    uint64_t free_bytes = excess(limit, read_number(qgroup, usage_name) + uncommitted);
+    if (free_bytes < size->free_bytes)
+        *size = (struct disk_size){ limit, free_bytes, .is_quota = true };
+}
+
+/* ---- the interface */
+
+struct disk_size disk_size_of(int fd)
+{
+    struct statvfs disk;
+    struct disk_size size = from_statvfs(fstatvfs(fd, &disk), &disk);
+    int qgroup = open_qgroup(fd);
+    if (qgroup >= 0) {
+        apply_limit(qgroup, "max_referenced", "referenced", &size);
+        apply_limit(qgroup, "max_exclusive", "exclusive", &size);
+        close(qgroup);
+    }
+    return size;
+}
+
+struct disk_size disk_size_at(const char *path)
+{
+    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0) { /* statvfs needs neither a descriptor nor the permission to read */
+        struct statvfs disk;
+        return from_statvfs(statvfs(path, &disk), &disk);
+    }
+    struct disk_size size = disk_size_of(fd);
+    close(fd);
+    return size;
+}
