@@ -86,6 +86,9 @@ struct write_op {
     raft_term confirming_term; /* a keepalive waits for a quorum since this term; else 0 */
     uint64_t charge;           /* on the leader: the charge that it is known to have */
     bool is_admitted;          /* that part is set aside for it */
+    /* On the leader: the answer if no space can be found.  ERR_NO_SPACE, or ERR_KEYS_FULL if only
+     * the result for the write's idempotency key did not fit. */
+    enum err space_err;
     bool is_revert;
     enum write_cost cost;    /* that its next entry allows */
     struct budget *budget;   /* that counts it, if it is admitted and expensive */

@@ -99,6 +99,9 @@ void statemachine_set_divergence(struct statemachine *sm, enum state_divergence 
 struct charges {
     uint64_t charged; /* the total of all changes ever made */
     uint64_t prepaid; /* for the deletes of all live keys */
+    /* For the stored results of deletes that have an idempotency key.  It is not part of `charged`:
+     * a member subtracts it from the charge limit that it reports. */
+    uint64_t result_reserve;
 };
 struct state_account {
     uint64_t charged;
@@ -107,8 +110,8 @@ struct state_account {
     struct charges durable;     /* as of the last flush */
 };
 struct state_account statemachine_account(const struct statemachine *sm);
-/* The charge for the data in the command; 0 for deletes, and for a retry whose result is stored.
- * The actual charge may be lower, or higher, as for a revert. */
+/* The charge for the data in the command; 0 if it may turn out to be a delete, and for a retry
+ * whose result is stored.  The actual charge may be lower, or higher, as for a revert. */
 uint64_t statemachine_expected_charge(const struct statemachine *sm, const struct command *command);
 
 /* ---- the write buffer: an open part, and a sealed one while a batch is in flight */

@@ -443,7 +443,7 @@ struct command_result {
                             * ERR_COMPACTED, ERR_KEY_NOT_FOUND.  With an identity, or on roles and
                             * tokens: ERR_UNAUTHENTICATED, ERR_FORBIDDEN, ERR_NO_ROLE, ERR_NO_TOKEN,
                             * ERR_TOKEN_EXISTS.  With a lease: ERR_NO_LEASE.  Beyond the charge
-                            * limit or the quota: ERR_NO_SPACE */
+                            * limit or the quota: ERR_NO_SPACE, or ERR_KEYS_FULL for a result */
     uint64_t needed_bytes; /* beyond the charge limit: its minimum charge.  Not encoded */
     enum write_cost cost;  /* ERR_OVERLOADED: its entry has to allow this.  Not encoded */
     uint64_t revision;     /* the store's, after it */

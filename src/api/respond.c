@@ -521,6 +521,20 @@ static bool exceeds_quota(const struct op *op)
     return op_write_result(op) != NULL;
 }
 
+static bool only_deletes(const struct call *call)
+{
+    struct command command;
+    if (!op_is_write(&call->op) ||
+        command_decode(blob_slice(call->op.write.command), call->worker->ops, &command) != OK)
+        return false;
+    for (uint32_t i = 0; command.type == COMMAND_PROGRAM && i < command.n; i++) {
+        enum kv_op_type type = command.ops[i].type;
+        if (type != KV_DELETE && type != KV_GET && type != KV_GUARD && type != KV_SKIP)
+            return false;
+    }
+    return command.type == COMMAND_PROGRAM || command.type == COMMAND_END_LEASE;
+}
+
 void call_explain_no_space(const struct call *call, struct problem *problem)
 {
     const struct node_status *status = &call->node;
@@ -540,6 +554,12 @@ void call_explain_no_space(const struct call *call, struct problem *problem)
     else if (status->role == RAFT_LEADER && status->shortage != SHORTAGE_BLOCKS)
         problem_set(problem, ERR_NO_SPACE, shortage_advice(status->shortage),
                     "the storage is full: on this node, %s", shortage_cause(status->shortage));
+    else if (only_deletes(call)) /* the usual hint would say that deletes still work */
+        problem_set(problem, ERR_NO_SPACE,
+                    "free disk space, or start the members that are down; to see which nodes lack "
+                    "space: holdfast doctor",
+                    "the storage is full: too few members have space in their logs, even for a "
+                    "delete");
     else
         problem_set(problem, ERR_NO_SPACE, "",
                     "the storage is full: too few members have disk space for this write");
@@ -597,6 +617,11 @@ void call_fail_op(struct call *call)
         call_explain_no_space(call, &problem);
         failure.is_final = exceeds_quota(op);
     }
+    if (op->err == ERR_KEYS_FULL) /* a refusal by the number of keys has a result */
+        problem_set(&problem, op->err,
+                    "send the request without its Idempotency-Key, unless an earlier copy may "
+                    "have been applied; or acknowledge earlier responses with Idempotency-Done",
+                    "the storage is too full to keep the response for another idempotency key");
     if (op->err == ERR_NO_LEADER && call->node.refused_by_mark != 0)
         problem_set(&problem, op->err,
                     "start or reconnect that node; if it is lost or damaged, see holdfast doctor",

@@ -31,6 +31,7 @@ struct saved_results {
     struct answer_keys by_key;
     struct answer_ends by_end;
     uint64_t n;
+    uint64_t stored_bytes; /* of the keys and values of their rows */
     struct budget keys, bytes;
     bool has_clock;
     struct idempotency_clock clock;
@@ -123,6 +124,7 @@ static void keep(struct saved_results *all, struct saved_result *saved_result)
     budget_add(&all->bytes, CLIENT_IDENTITY | saved_result->owner,
                (int64_t)saved_result->row->size);
     all->n++;
+    all->stored_bytes += saved_result->key_size + saved_result->row->size;
 }
 
 static void forget(struct saved_results *all, struct saved_result *saved_result)
@@ -133,6 +135,7 @@ static void forget(struct saved_results *all, struct saved_result *saved_result)
     budget_add(&all->bytes, CLIENT_IDENTITY | saved_result->owner,
                -(int64_t)saved_result->row->size);
     all->n--;
+    all->stored_bytes -= saved_result->key_size + saved_result->row->size;
     blob_unref(saved_result->row);
     free(saved_result);
 }
@@ -188,6 +191,11 @@ bool idempotency_has_result(const struct statemachine *sm, const struct command 
 {
     struct slice key = command->idempotency.key;
     return key.size > 0 && find(sm->saved_results, command->as, key) != NULL;
+}
+
+uint64_t idempotency_stored_bytes(const struct statemachine *sm)
+{
+    return sm->saved_results->stored_bytes;
 }
 
 bool idempotency_find(struct statemachine *sm, const struct record *entry,

@@ -137,7 +137,6 @@ static enum err load_meta(struct statemachine *sm)
         err = load_unfinished(sm);
     sm->durable = sm->applied;
     sm->durable_swept = mvcc->swept;
-    sm->durable_charges = (struct charges){ mvcc->charged, mvcc->prepaid };
     mvcc->last_delete = mvcc_end(mvcc);
     mvcc->sweep_at = (struct kv_position){ mvcc->swept, 0 };
     return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
@@ -364,7 +363,7 @@ struct state_job *statemachine_seal(struct statemachine *sm, raft_index *applied
     tables->open = (struct write_buffer){ 0 };
     sm->sealed_applied = sm->applied;
     sm->sealed_swept = sm->mvcc.swept;
-    sm->sealed_charges = (struct charges){ sm->mvcc.charged, sm->mvcc.prepaid };
+    sm->sealed_charges = charges_now(sm);
     sm->sealed_out = true;
     sm->job.n = tables->sealed.n;
     sm->job.changes = memory_grow(NULL, sm->job.n, sizeof *sm->job.changes);

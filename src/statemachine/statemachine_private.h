@@ -125,15 +125,19 @@ static inline uint64_t meta_digest_of(const struct statemachine *sm)
     return checksum(0, slice_of(values, sizeof values));
 }
 
-/* ---- charges.c.  Each check returns OK or ERR_NO_SPACE. */
+/* ---- charges.c.  Each check returns OK or ERR_NO_SPACE; or ERR_KEYS_FULL, if what does not fit
+ * is the result that would be stored for an idempotency key. */
 
 enum err charges_begin(struct statemachine *sm, const struct command *command);
 enum err charges_check(struct statemachine *sm, struct growth growth); /* before a program puts */
+/* Before a pop creates a claim.  A claim may exceed the quota and the charge limit a little. */
+enum err charges_check_claim(struct statemachine *sm, struct growth growth);
 /* For the entry's result, if it has an idempotency key. */
 enum err charges_check_result(struct statemachine *sm, uint32_t ops, size_t value_bytes);
 /* Charges the rows that are not keys.  May still refuse a command that has changed nothing. */
 void charges_end(struct statemachine *sm, const struct command *command, bool changed_keys,
                  struct command_result *result);
+struct charges charges_now(const struct statemachine *sm);
 MUST_CHECK enum err charges_load(struct statemachine *sm);
 /* Computes the prepaid deletes by another rule.  Call again until mvcc.charge_rule is that rule.
  * Returns only the errors of the store. */
@@ -214,6 +218,8 @@ void idempotency_fini(struct statemachine *sm);
 bool idempotency_find(struct statemachine *sm, const struct record *entry,
                       const struct command *command, struct command_result *result);
 bool idempotency_has_result(const struct statemachine *sm, const struct command *command);
+/* The size of the keys and values of all stored results. */
+uint64_t idempotency_stored_bytes(const struct statemachine *sm);
 bool idempotency_stores(enum err err); /* a result with this error is kept for retries */
 /* After each entry: stores its result, and drops results that are acknowledged or too old. */
 void idempotency_applied(struct statemachine *sm, const struct record *entry,

@@ -53,8 +53,9 @@ static bool has_reserves(const struct statemachine *sm, struct state_store *stat
 {
     struct state_stats stats;
     state->ops->stats(state, &stats);
+    struct charges durable = statemachine_account(sm).durable;
     uint64_t needed = stats.used_bytes + STATE_RESERVE_PAGES * stats.space.page_bytes +
-                      statemachine_account(sm).durable.prepaid;
+                      durable.prepaid + durable.result_reserve;
     if (needed <= stats.space.limit_bytes &&
         (needed <= stats.space.allocated_bytes ||
          needed - stats.space.allocated_bytes + DISK_RESERVE_BYTES <= stats.space.disk_bytes))

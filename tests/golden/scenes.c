@@ -627,6 +627,30 @@ static void times_to_live(void)
     }
 }
 
+/* Claims, and the results of deletes, with the limits ever further below the totals. */
+static void overdrafts(void)
+{
+    struct kv_op append = { .type = KV_APPEND, .scope = SCOPE_PREFIX, .key = slice_text("k"), .value = bytes(400) };
+    struct kv_op pop = { .type = KV_POP, .scope = SCOPE_PREFIX, .key = append.key };
+    struct kv_op claim = { .type = KV_POP, .scope = SCOPE_PREFIX, .key = append.key, .to = slice_text("c"), .lease = 1 };
+    run_command(grant(1));
+    for (int i = 0; i < 2; i++)
+        run_repeated(append, 8000);
+    run_command(command_encode_limits(0, 0));
+    for (uint32_t i = 0; i < 600; i++) /* the first results are stored at any limit */
+        run_command(idempotent((struct idempotency){ numbered("first", i, 64), .window_ms = 3600000 },
+                               command_encode_program(&pop, 1)));
+    for (uint32_t i = 0; i < 256; i++) {
+        struct state_account account = statemachine_account(run.m.sm);
+        run_command(command_encode_limits(account.charged - 6 * MIB - i * 8 * KIB, 0));
+        run_command(idempotent((struct idempotency){ numbered("later", i, 64), .window_ms = 3600000 },
+                               command_encode_program(&pop, 1)));
+        run_op(claim);
+        run_command(command_encode_limits(UINT64_MAX, account.data_bytes - i * 2 * KIB));
+        run_op(claim);
+    }
+}
+
 const struct scene scenes[] = {
     { "keys and leases", keys_and_leases, 1, false },
     { "window and quota", charge_limit_and_quota, 1, false },
@@ -642,5 +666,6 @@ const struct scene scenes[] = {
     { "queues", queues, 2, false },
     { "long programs", long_programs, 2, true },
     { "times to live", times_to_live, 2, false },
+    { "overdrafts", overdrafts, 2, true },
 };
 const int n_scenes = sizeof scenes / sizeof *scenes;

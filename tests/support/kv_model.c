@@ -2,6 +2,7 @@
  * charge of a put with the state machine.  A program that fails is undone by dropping the end of
  * the list of changes. */
 #include "kv_model.h"
+#include "kv_model_space.h"
 #include "src/statemachine/mvcc/rows.h"
 
 #include <holdfast/lock_key.h>
@@ -585,10 +586,9 @@ static enum err run_ops(struct run *run, uint64_t quota)
     for (uint32_t i = 0; i < run->command.n; i++)
         run->results[i] = (struct kv_result){ .type = KV_SKIP };
     for (uint32_t i = 0; i < run->command.n; i++) {
-        uint64_t charged = model->charged;
+        const struct model_totals before = { model->charged, model->data_bytes };
         enum err err = run_op(run, &run->ops[i], &run->results[i]);
-        bool exceeds_quota = quota > 0 && model->data_bytes > MAX(quota, run->data_bytes);
-        if (err == OK && (exceeds_quota || model->charged > MAX(model->charge_limit, charged)))
+        if (err == OK && model_lacks_space(model, &run->ops[i], before, run->data_bytes, quota))
             err = ERR_NO_SPACE;
         if (err != OK) {
             run->result.failed_op = i;

@@ -1,7 +1,14 @@
 /* test_statemachine_charges.c - both sides of each rule of the charge limit and the quota. */
 #include "test_statemachine_support.h"
 
-enum { OVERDRAFT = 512 * 1024, SHORT_OPS = 8, ONE_KEY = KEY_OVERHEAD + 2 };
+enum {
+    RESULT_OVERDRAFT = 512 * 1024,
+    DELETE_OVERDRAFT = 768 * 1024,
+    CLAIM_OVERDRAFT = 256 * 1024,
+    RESULTS_ALWAYS_STORED = 256 * 1024,
+    RESULT_RESERVE_MAX = 6 * 1024 * 1024,
+    ONE_KEY = KEY_OVERHEAD + 2,
+};
 
 static struct machine m;
 
@@ -207,40 +214,147 @@ START_TEST(above_the_quota_data_may_be_replaced_with_no_more)
 }
 END_TEST
 
-/* Its result is stored only if it fits into the overdraft. */
-static void expect_overdraft(struct blob *command /* takes */, enum err err)
+static int64_t result_reserve(void)
 {
-    leave_room(-OVERDRAFT);
-    uint64_t before = charged();
-    expect(blob_ref(command), ERR_NO_SPACE);
+    if (statemachine_unsaved(m.sm))
+        machine_flush(&m);
+    return (int64_t)statemachine_account(m.sm).durable.result_reserve;
+}
+
+/* Stores a result of a little more than `size` bytes. */
+static const struct command_result *store_result(const char *idempotency_key, size_t size)
+{
+    static char value[RESULTS_ALWAYS_STORED];
+    struct state_account before = statemachine_account(m.sm);
+    expect(command_encode_limits(CHARGE_LIMIT_UNSET, 0), OK);
+    expect(program_of((struct kv_op){ KV_SET, .key = slice_text("large"), .value = { value, size } }), OK);
+    expect(command_encode_limits(before.charge_limit, 0), OK);
+    return machine_apply(&m, keyed(idempotency_key, program_of(op_get("large"))));
+}
+
+/* The command's result is stored only if it fits into the overdraft. */
+static void expect_overdraft(struct blob *command /* takes */, int64_t overdraft, enum err err)
+{
+    leave_room(-overdraft);
+    uint64_t before = charged(), revision = statemachine_revision(m.sm);
+    expect(blob_ref(command), ERR_KEYS_FULL);
     int64_t needed = (int64_t)m.result.needed_bytes;
-    leave_room(needed - OVERDRAFT - 1);
-    expect(blob_ref(command), ERR_NO_SPACE);
-    leave_room(needed - OVERDRAFT);
+    leave_room(needed - overdraft - 1);
+    expect(blob_ref(command), ERR_KEYS_FULL);
+    ck_assert_uint_eq(statemachine_revision(m.sm), revision);
+    leave_room(needed - overdraft);
     expect(blob_ref(command), err);
     uint64_t after = charged();
     ck_assert(!m.result.replayed && after > before && after <= before + (uint64_t)needed);
-    leave_room(-OVERDRAFT);
+    leave_room(-overdraft);
     expect(command, err);
     ck_assert(m.result.replayed && charged() == after);
 }
 
-START_TEST(stored_results_have_an_overdraft_and_short_deletes_need_none)
+START_TEST(results_of_deletes_have_a_larger_overdraft_than_others)
 {
-    struct kv_op deletes[SHORT_OPS + 1];
-    for (int i = 0; i <= SHORT_OPS; i++)
+    struct kv_op deletes[100];
+    for (int i = 0; i < 100; i++)
         deletes[i] = op_delete("k0000001");
     machine_init(&m);
-    set_many(&m, "k", 3000);
-    ck_assert_uint_gt(charged(), OVERDRAFT);
-    expect_overdraft(keyed("value", program_of(op_get("k0000000"))), OK);
-    expect_overdraft(keyed("nothing", program_of(op_delete("absent"))), OK);
-    expect_overdraft(keyed("failure", program_of(if_exists(op_delete("absent")))),
+    set_many(&m, "k", 300);
+    for (int i = 0; i < 3; i++) /* so that the charge limit can be set far enough below the total */
+        store_result("first", RESULTS_ALWAYS_STORED);
+    expect(grant(7), OK);
+    ck_assert_uint_gt(charged(), DELETE_OVERDRAFT + (uint64_t)result_reserve());
+
+    expect_overdraft(keyed("value", program_of(op_get("k0000000"))), RESULT_OVERDRAFT, OK);
+    expect_overdraft(keyed("nothing", program_of(op_delete("absent"))), RESULT_OVERDRAFT, OK);
+    expect_overdraft(keyed("failure", program_of(if_exists(op_delete("absent")))), RESULT_OVERDRAFT,
                      ERR_CONDITION_FAILED);
-    expect_overdraft(keyed("long", batch_of(deletes, SHORT_OPS + 1)), OK);
-    expect(batch_of(deletes, SHORT_OPS + 1), OK);
-    deletes[0] = op_delete("k0000002");
-    expect(keyed("short", batch_of(deletes, SHORT_OPS)), OK);
+    expect_overdraft(keyed("one", program_of(op_delete("k0000000"))), DELETE_OVERDRAFT + result_reserve(), OK);
+    expect_overdraft(keyed("long", batch_of(deletes, 100)), DELETE_OVERDRAFT + result_reserve(), OK);
+    expect_overdraft(keyed("lease", command_encode_end_lease(7)), DELETE_OVERDRAFT + result_reserve(), OK);
+    expect_overdraft(keyed("prefix", program_of(op_delete_prefix("k"))), DELETE_OVERDRAFT + result_reserve(), OK);
+
+    leave_room(0);
+    expect(keyed("put", put("a", "1")), ERR_NO_SPACE);
+    machine_fini(&m);
+}
+END_TEST
+
+START_TEST(a_few_results_are_stored_at_any_charge_limit)
+{
+    machine_init(&m);
+    set_many(&m, "k", 5000);
+    expect(command_encode_limits(0, 0), OK);
+    ck_assert_int_eq(store_result("first", RESULTS_ALWAYS_STORED - 2000)->err, OK);
+    machine_flush(&m);
+    machine_crash(&m, 0);
+    ck_assert_int_eq(store_result("second", 2000)->err, ERR_KEYS_FULL);
+    ck_assert_int_eq(store_result("second", 1000)->err, OK);
+    machine_fini(&m);
+}
+END_TEST
+
+START_TEST(the_reserve_for_results_grows_with_the_keys_up_to_a_limit)
+{
+    machine_init(&m);
+    ck_assert_int_eq(result_reserve(), 0);
+    set_many(&m, "k", 100);
+    int64_t reserve = result_reserve();
+    uint64_t before = charged();
+    expect(keyed("once", program_of(op_delete("k0000000"))), OK);
+    ck_assert_int_ge(reserve - result_reserve(), (int64_t)(charged() - before));
+    set_many(&m, "k", 20000);
+    ck_assert_int_eq(result_reserve(), RESULT_RESERVE_MAX);
+    machine_fini(&m);
+}
+END_TEST
+
+START_TEST(a_claim_may_exceed_the_quota_and_the_charge_limit_a_little)
+{
+    const struct kv_op claim = { KV_POP, SCOPE_PREFIX, .key = slice_text("j"), .to = slice_text("c"), .lease = 7 };
+    machine_init(&m);
+    set_many(&m, "j", 5000);
+    for (int i = 0; i < 8; i++) /* so that the charge limit can be set far enough below the total */
+        store_result("first", RESULTS_ALWAYS_STORED);
+    expect(grant(7), OK);
+    uint64_t data = statemachine_account(m.sm).data_bytes, claim_bytes = KEY_OVERHEAD + strlen("c0000000");
+    set_quota(data + claim_bytes - CLAIM_OVERDRAFT - 1);
+    expect(program_of(claim), ERR_NO_SPACE);
+    set_quota(data + claim_bytes - CLAIM_OVERDRAFT);
+    expect(program_of(claim), OK);
+
+    int64_t overdraft = DELETE_OVERDRAFT + result_reserve() + CLAIM_OVERDRAFT;
+    ck_assert_uint_gt(charged(), (uint64_t)overdraft);
+    leave_room(-overdraft);
+    expect(program_of(claim), ERR_NO_SPACE);
+    leave_room((int64_t)m.result.needed_bytes - overdraft);
+    expect(program_of(claim), OK);
+    machine_fini(&m);
+}
+END_TEST
+
+static uint64_t expected_charge_of(const struct kv_op *ops, uint32_t n)
+{
+    struct blob *command = batch_of(ops, n);
+    uint64_t charge = expected_charge(command);
+    blob_unref(command);
+    return charge;
+}
+
+START_TEST(a_transaction_that_may_only_delete_is_expected_to_need_no_space)
+{
+    struct kv_op txn[] = {
+        { KV_GUARD, .key = slice_text("a"), .aspect = ASPECT_VERSION, .relation = RELATION_GT, .skip = 2 },
+        op_delete("a"),
+        { KV_SKIP, .skip = 1 },
+        op_set("a", "1"),
+    };
+    machine_init(&m);
+    ck_assert_uint_eq(expected_charge_of(txn, 4), 0);
+    txn[1] = op_set("a", "1");
+    txn[3] = op_delete("a");
+    ck_assert_uint_eq(expected_charge_of(txn, 4), 0);
+    txn[3] = op_get("a");
+    ck_assert_uint_gt(expected_charge_of(txn, 4), 0);
+    ck_assert_uint_gt(expected_charge_of((struct kv_op[]){ op_delete("a"), op_set("b", "1") }, 2), 0);
     machine_fini(&m);
 }
 END_TEST
@@ -301,6 +415,10 @@ int main(void)
                              the_retry_of_an_applied_write_needs_no_space,
                              a_refusal_is_the_same_after_a_crash_at_any_point,
                              above_the_quota_data_may_be_replaced_with_no_more,
-                             stored_results_have_an_overdraft_and_short_deletes_need_none };
+                             results_of_deletes_have_a_larger_overdraft_than_others,
+                             a_few_results_are_stored_at_any_charge_limit,
+                             the_reserve_for_results_grows_with_the_keys_up_to_a_limit,
+                             a_claim_may_exceed_the_quota_and_the_charge_limit_a_little,
+                             a_transaction_that_may_only_delete_is_expected_to_need_no_space };
     return run_tests("charges", tests, sizeof tests / sizeof tests[0], 60);
 }

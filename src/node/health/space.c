@@ -119,7 +119,8 @@ static void measure_state(struct node *node)
         sample->state.used_bytes =
             state->copies_on_write ? min_u64(used, sample->state.used_bytes) : used;
     uint64_t taken = sample->state.used_bytes + state->pinned_bytes;
-    sample->reserve_bytes = pages(state, STATE_RESERVE_PAGES) + account.durable.prepaid;
+    sample->reserve_bytes = pages(state, STATE_RESERVE_PAGES) + account.durable.prepaid +
+                            account.durable.result_reserve;
     uint64_t bound = taken + sample->reserve_bytes;
     uint64_t capacity = state->allocated_bytes + growable(state, DISK_RESERVE_BYTES);
     space->state.recent_bytes += excess(account.charged, space->charged);

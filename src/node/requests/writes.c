@@ -177,10 +177,11 @@ static void admit(struct node *node, struct op *op, bool has_waited)
 }
 
 /* For a write that was admitted already. */
-static void wait_for_space(struct node *node, struct op *op, uint64_t needed_bytes)
+static void wait_for_space(struct node *node, struct op *op, const struct command_result *refusal)
 {
     release_charge(node, op);
-    op->write.charge = max_u64(op->write.charge, needed_bytes);
+    op->write.charge = max_u64(op->write.charge, refusal->needed_bytes);
+    op->write.space_err = refusal->err;
     TAILQ_INSERT_TAIL(&node->writes->queues[NO_SPACE], op, link);
     node_wake(node);
 }
@@ -204,6 +205,7 @@ void writes_submit(struct node *node, struct op *op)
     enum err err = check(node, op);
     op->write.resent = false;
     op->write.charge = 0;
+    op->write.space_err = ERR_NO_SPACE;
     op->write.cost = NOT_EXPENSIVE;
     op->write.is_admitted = false;
     node->n_writes++;
@@ -416,6 +418,11 @@ static void propose_limits(struct node *node)
     writes_submit_own(node, command, now_ms + node_retry_ms(node), on_limits_logged, node);
 }
 
+static void refuse_for_space(struct node *node, struct op *op)
+{
+    done(node, op, op->write.space_err, OUTCOME_NOT_APPLIED);
+}
+
 /* In the order of arrival, so that small writes cannot starve a large one. */
 static void admit_as_space_allows(struct node *node)
 {
@@ -426,7 +433,7 @@ static void admit_as_space_allows(struct node *node)
         else if (charge_limit_request_space(node, TAILQ_FIRST(waiting)))
             return;
         else
-            done(node, op_list_pop(waiting), ERR_NO_SPACE, OUTCOME_NOT_APPLIED);
+            refuse_for_space(node, op_list_pop(waiting));
     }
 }
 
@@ -510,7 +517,7 @@ static void complete_applied(struct node *node, struct op *op, const struct comm
         if (result->term != node->term)
             retry(node, op);
         else if (result->needed_bytes > 0) /* the charge limit may grow */
-            wait_for_space(node, op, result->needed_bytes);
+            wait_for_space(node, op, result);
         else
             defer(node, op);
         node_wake(node);

@@ -171,7 +171,9 @@ static enum err put(const struct step *step, struct slice key, const struct vers
     growth_add_put(&growth, step->sm->mvcc.charge_rule, key.size, old, value.size, lease != 0);
     if (step->run->is_trial) /* it has not freed the quota of its range */
         growth.data_bytes = 0;
-    enum err err = charges_check(step->sm, growth);
+    bool is_claim = step->op->type == KV_POP;
+    enum err err =
+        is_claim ? charges_check_claim(step->sm, growth) : charges_check(step->sm, growth);
     if (err == OK)
         err = mvcc_put(&step->sm->mvcc, key, old, value, lease, &row, step->work);
     if (err != OK)

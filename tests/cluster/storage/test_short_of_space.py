@@ -388,7 +388,9 @@ class SmallFollowerAndDeadMember(SpaceTest):
             dead.kill()
             wait_for("its log says what is missing", lambda: "start the members that are down" in small.log(), 40)
             wait_for("doctor does", lambda: "even deletes fail" in run("doctor", f"--endpoints={leader.url}").stdout, 40)
-            self.assertNotEqual(leader.request("DELETE", "/kv?prefix=other/&timeout=1s").status, 200)
+            refusal = leader.request("DELETE", "/kv?prefix=other/&timeout=1s")
+            self.assertNotEqual(refusal.status, 200)
+            self.assertNotIn(b"deletes still work", refusal.body)
             self.assertEqual(small.get("big/000", "?raw&consistency=stale").body, VALUE)
             self.expect_keys_without_the_leader(cluster, 130)
 
