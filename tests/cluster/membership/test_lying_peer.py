@@ -3,7 +3,6 @@
 import contextlib
 import http.server
 import itertools
-import shutil
 import threading
 import time
 import unittest
@@ -99,8 +98,8 @@ class LyingPeer(unittest.TestCase):
             settle(cluster)
             member.stop()
             founder.kill()
-            shutil.rmtree(founder.data)
-            self.check_serves(founder.start())
+            # On a new disk: next to the stopped member's directory, it would refuse to start empty.
+            self.check_serves(founder.start(f"--data-dir={cluster.directory}/new-disk"))
             member.start()
             wait_for("the founder is disputed", lambda: health_code(founder) == "disputed", 30, 0.1)
             self.assertEqual(founder.put("more", b"").code(), "no_leader")

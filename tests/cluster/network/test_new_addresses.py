@@ -78,9 +78,9 @@ class NewAddresses(unittest.TestCase):
             moved, wiped, late = cluster.nodes
             for node in cluster.nodes:
                 node.raft_addr = f"127.0.0.1:{cluster.ports.take()}"
-            shutil.rmtree(wiped.data)
             start_with_join(moved)
-            wiped.start()
+            # On a new disk: next to the others' directories, it would refuse to start empty.
+            wiped.start(f"--data-dir={cluster.directory}/new-disk")
             wait_for("the first node gives up waiting", lambda: "waiting for a majority" in moved.log() and
                      "belongs to another cluster" in moved.log())
             self.assertIsNone(cluster.leader())
