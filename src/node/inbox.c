@@ -6,6 +6,7 @@
 #include "health/health.h"
 #include "health/space.h"
 #include "membership/membership.h"
+#include "peers.h"
 #include "replication/log_writer.h"
 #include "replication/replication.h"
 #include "requests/requests.h"
@@ -183,12 +184,10 @@ static bool needs_data(const struct frame *frame)
             !command_has_type(frame->forward.command, COMMAND_ANNOUNCE));
 }
 
-/* A fenced node must count for no majority, so it only takes the reports that can end its fence. */
 static bool is_ignored(const struct node *node, const struct frame *frame, bool is_from_witness)
 {
-    if (node->is_fenced)
-        return frame->type != FRAME_REPORT && frame->type != FRAME_REPORT_REPLY;
-    return needs_data(frame) && (node_is_witness(node) || is_from_witness);
+    bool involves_witness = node_is_witness(node) || is_from_witness;
+    return peers_fence_stops(node, frame) || (involves_witness && needs_data(frame));
 }
 
 enum verdict inbox_body(void *arg, const struct envelope *envelope, struct blob *body,

@@ -92,9 +92,18 @@ void peers_expire(struct node *node, uint64_t now_ms)
             remove_peer(node, &node->peers[i]);
 }
 
+/* Only the reports that can end the fence pass.  A fenced node must count for no majority.  A
+ * fenced leader must also fall silent, or its followers would take it for a lasting leader. */
+bool peers_fence_stops(const struct node *node, const struct frame *frame)
+{
+    return node->is_fenced && frame->type != FRAME_REPORT && frame->type != FRAME_REPORT_REPLY;
+}
+
 void peers_send(struct node *node, raft_id to, enum lane lane, bool answer,
                 const struct frame *frame)
 {
+    if (peers_fence_stops(node, frame))
+        return;
     node->network->ops->send(node->network, to, lane, answer, frame_encode(frame));
 }
 

@@ -103,7 +103,9 @@ void peers_note_address(struct node *node, struct peer *peer, const char *raft_a
 /* Drops inactive non-members, and adopts the addresses announced in the log. */
 void peers_expire(struct node *node, uint64_t now_ms);
 
-/* Queues a frame.  `answer`: see struct network_ops. */
+/* Whether this node's fence stops the frame, in either direction (membership/split_guard.h). */
+bool peers_fence_stops(const struct node *node, const struct frame *frame);
+/* Queues a frame, unless the fence stops it.  `answer`: see struct network_ops. */
 void peers_send(struct node *node, raft_id to, enum lane lane, bool answer,
                 const struct frame *frame);
 /* The state of the connections to and from a peer; zero for an unknown one. */
