@@ -119,7 +119,7 @@ static void report_displaced_data(struct report *report, const struct situation 
     problem(report, "cluster", todo,
             "alarm split: the earlier cluster's data is on %s, without a leader, and %s at %s has "
             "the most of it, up to entry %" PRIu64 " of term %" PRIu64 "; a new cluster has formed "
-            "without that data at its voters' addresses, such as %s, and accepts writes",
+            "without that data at its voters' addresses, such as %s, and may accept writes",
             situation->names, best->name, best->raft_addr, best->last.index, best->last.term,
             best->rival_addr);
 }
