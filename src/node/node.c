@@ -128,7 +128,7 @@ static bool get_standing(void *arg, struct standing *out)
     const struct node *node = arg;
     out->term = node->term;
     out->commit = node->commit;
-    return lost_directory_key(node, out->key);
+    return receipt_directory_key(node, out->key);
 }
 
 static void on_outranked(void *arg, raft_id peer)

@@ -39,7 +39,7 @@ void claim_sign(struct claim *claim, const unsigned char key[DIRECTORY_KEY_SIZE]
 bool claim_proves_copy(const struct claim *claim, const unsigned char key[DIRECTORY_KEY_SIZE],
                        uint64_t own);
 /* The process that has seen more of the cluster's history ranks higher, because the other one lacks
- * promises that were made in the member's name.  If both have seen the same, the older one does. */
+ * promises that were made in the member's name.  On a tie, the older process ranks higher. */
 bool claim_outranks(const struct claim *a, const struct claim *b);
 
 void claim_encode(const struct claim *claim, unsigned char out[CLAIM_SIZE]);

@@ -12,7 +12,7 @@ static bool is_gone(const struct incumbent *incumbent, uint64_t now_ms, uint32_t
            has_timed_out(incumbent->challenged_ms, now_ms, timeout_ms);
 }
 
-/* An open challenge keeps its deadline, even if it was issued for another newcomer. */
+/* The newcomer repeats its greeting, but that must not extend the deadline of an open challenge. */
 static void issue_challenge(struct incumbent *incumbent, const struct applicant *applicant,
                             uint64_t now_ms)
 {

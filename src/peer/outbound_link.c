@@ -639,8 +639,9 @@ void link_adopt(struct link *link, struct http_request *request, uint64_t proces
     become_open(link);
 }
 
-/* Any node's response ends the use of the peer's connection; the next greeting shows which node it
- * is.  Only a copy of the incumbent does not get the link. */
+/* If any node answers at the peer's address, the link gives up the connection that the peer has
+ * opened, and dials again; that greeting shows which node it is.  The exception is a copy of the
+ * incumbent, which must not take the link away from the incumbent. */
 static void on_probed(void *arg, const struct http_client_response *response)
 {
     struct link *link = arg;

@@ -5,8 +5,7 @@
 
 enum {
     /* A greeting needs three round trips with TLS, so this covers members on other continents.  A
-     * start is delayed this long if a member's machine is down, and drops the attempt to connect.
-     */
+     * start is delayed this long if a member's machine is down and does not answer at all. */
     FIRST_ANSWER_MS = 500,
     CHECK_MS = 50,
 };

@@ -262,7 +262,8 @@ static void log_learner(struct process *process, const struct node_status *statu
              status->applied, status->leader_commit);
 }
 
-/* A node that another one refuses is not new to an empty cluster: it is misconfigured, or late. */
+/* A node that a peer has refused is not just waiting: its flags are wrong, or the cluster has
+ * already formed without this data directory. */
 static bool awaits_first_members(const struct process *process, const struct node_status *status,
                                  uint64_t now)
 {

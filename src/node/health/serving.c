@@ -63,7 +63,8 @@ static bool has_blocked_link(const struct node *node)
                                  blocked_from_majority(node, node->leader));
 }
 
-/* Since its start, or while a snapshot replaces its state, or while a witness stands in for it. */
+/* The node has not caught up since its start, or a snapshot is replacing its state, or a witness
+ * stands in for it. */
 static bool is_catching_up(const struct node *node)
 {
     return node_is_catching_up(node) || node->installing || node->bypassed;

@@ -11,7 +11,7 @@
 /* The places at which a request may be refused.  An obstacle that closes no gate lets requests wait
  * for its end, and leaves stale reads possible. */
 enum gate {
-    /* A new request of this node's own clients, except for the status and the next gate's. */
+    /* A new request of this node's own clients, except for status requests and member changes. */
     GATE_CLIENT = 1 << 0,
     /* A new request of this node's own clients to change the members or the leader. */
     GATE_MEMBER_CHANGE = 1 << 1,

@@ -36,7 +36,7 @@ void lost_start(struct node *node)
     node->receipts->highest = raft_last_position(node->raft);
 }
 
-bool lost_directory_key(const struct node *node, unsigned char key[DIRECTORY_KEY_SIZE])
+bool receipt_directory_key(const struct node *node, unsigned char key[DIRECTORY_KEY_SIZE])
 {
     memcpy(key, node->receipts->key, DIRECTORY_KEY_SIZE);
     return node->receipts->ready;

@@ -58,7 +58,7 @@ enum verdict identity_check(struct node *node, const struct envelope *envelope, 
 
 void lost_start(struct node *node);
 /* Copies the data directory's secret key.  False: the key is not durable yet. */
-bool lost_directory_key(const struct node *node, unsigned char key[DIRECTORY_KEY_SIZE]);
+bool receipt_directory_key(const struct node *node, unsigned char key[DIRECTORY_KEY_SIZE]);
 void receipt_send(struct node *node, const struct raft_msg *reply); /* with an acknowledgement */
 void lost_load(struct node *node); /* stops if an earlier run recorded a loss */
 void lost_saved(struct node *node, const struct log_job *job);

@@ -197,8 +197,7 @@ static void review_fence(struct node *node)
         node->split->superseded_at[0] = '\0';
         node->abstains = false;
     } else if (does_majority_serve(node)) {
-        /* The newer cluster may still be there, so the node abstains until its leader has lasted.
-         */
+        /* The newer cluster may still run, so this node abstains until its leader has lasted. */
         end_fence(node, "a majority of the voters serves without it");
     }
 }

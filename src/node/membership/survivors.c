@@ -38,8 +38,8 @@ static bool is_outsider(const struct node *node, const struct occupant *occupant
            statemachine_was_removed(node->sm, occupant->id);
 }
 
-/* A wiped or removed node is an outsider too, but no cluster: it has no leader, and its refusal
- * tells it what to do.  A running cluster that `recover` or `restore` has given another id is left
+/* A wiped or removed node is an outsider too, but not a rival: it has no leader, and stops when the
+ * members refuse it.  A running cluster that `recover` or `restore` has given another id is left
  * to split_guard.c, which knows from the lineages which of the two is newer. */
 static bool belongs_to_rival_cluster(const struct node *node, const struct occupant *occupant)
 {
