@@ -72,6 +72,29 @@ START_TEST(a_leader_that_cannot_log_a_delete_hands_over_although_the_others_are_
 }
 END_TEST
 
+/* The leader admits all the writes on its last measurement of the log.  They need several batches,
+ * and it measures the log again before it proposes the last one. */
+START_TEST(a_write_is_refused_if_the_log_loses_its_space_after_the_admission)
+{
+    enum { VALUE = 1 << 20, WRITES = 6 };
+    struct cluster_options options = { .n = 1, .seed = 5, .disk_min_ms = 1, .disk_max_ms = 2 };
+    struct cluster *cluster = cluster_new(&options);
+    static char value[VALUE + 1];
+    memset(value, 'v', VALUE);
+    struct client_op ops[WRITES];
+    uint32_t leader = must_lead(cluster);
+    cluster_run(cluster, 1000);
+    for (uint32_t i = 0; i < WRITES; i++)
+        client_put(cluster, leader, &ops[i], "key", value, 5000);
+    cluster_disk(cluster, leader)->free_bytes = 0;
+    cluster_disk(cluster, leader)->log_file.allocated_bytes = 0;
+    for (uint32_t i = 0; i < WRITES; i++)
+        client_wait(&ops[i]);
+    ck_assert_int_eq(ops[WRITES - 1].err, ERR_NO_SPACE);
+    cluster_free(cluster);
+}
+END_TEST
+
 int main(void)
 {
     log_set_level(LOG_LEVEL_ERROR);
@@ -80,6 +103,7 @@ int main(void)
     tcase_set_timeout(all, 60);
     tcase_add_test(all, a_full_store_keeps_refusing_writes_after_a_flush);
     tcase_add_test(all, a_leader_that_cannot_log_a_delete_hands_over_although_the_others_are_full);
+    tcase_add_test(all, a_write_is_refused_if_the_log_loses_its_space_after_the_admission);
     suite_add_tcase(suite, all);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

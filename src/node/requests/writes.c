@@ -176,12 +176,13 @@ static void admit(struct node *node, struct op *op, bool has_waited)
         TAILQ_INSERT_TAIL(&w->queues[NO_SPACE], op, link);
 }
 
-/* For a write that was admitted already. */
-static void wait_for_space(struct node *node, struct op *op, const struct command_result *refusal)
+/* For a write that was admitted already.  It ends with `refusal` if no space can be found. */
+static void wait_for_space(struct node *node, struct op *op, uint64_t needed_bytes,
+                           enum err refusal)
 {
     release_charge(node, op);
-    op->write.charge = max_u64(op->write.charge, refusal->needed_bytes);
-    op->write.space_err = refusal->err;
+    op->write.charge = max_u64(op->write.charge, needed_bytes);
+    op->write.space_err = refusal;
     TAILQ_INSERT_TAIL(&node->writes->queues[NO_SPACE], op, link);
     node_wake(node);
 }
@@ -288,7 +289,7 @@ static void propose(struct node *node, struct op_list *from, enum write_cost cos
         TAILQ_CONCAT(&batch, from, link);
         TAILQ_CONCAT(from, &batch, link);
         if (!fits && !charge_limit_admits(node, TAILQ_FIRST(from), 0)) /* the log has lost space */
-            wait_for_space(node, op_list_pop(from), 0);
+            wait_for_space(node, op_list_pop(from), 0, ERR_NO_SPACE);
         return;
     }
     uint64_t now_us = node_now_us(node);
@@ -517,7 +518,7 @@ static void complete_applied(struct node *node, struct op *op, const struct comm
         if (result->term != node->term)
             retry(node, op);
         else if (result->needed_bytes > 0) /* the charge limit may grow */
-            wait_for_space(node, op, result);
+            wait_for_space(node, op, result->needed_bytes, result->err);
         else
             defer(node, op);
         node_wake(node);
