@@ -42,6 +42,7 @@ struct flag {
     unsigned groups;          /* a bit for each command, or kind of command, that takes it */
     const char *former_name;  /* still accepted; NULL: none */
     bool is_hidden;           /* few users need it: only --help-all lists it */
+    bool needs_full_name;     /* it is too destructive to be abbreviated */
 };
 
 flag_read_fn flag_text;     /* const char *, borrowed from argv */

@@ -38,7 +38,8 @@ static bool read_output(const struct flag *flag, const char *text, void *at, cha
 
 const struct flag client_flags[] = {
     { "prefix", "PREFIX", "keys with this prefix", flag_text, AT(prefix), .groups = FLAG_PREFIX },
-    { "all", NULL, "every key in the store", flag_true, AT(all), .groups = FLAG_ALL },
+    { "all", NULL, "every key in the store", flag_true, AT(all), .groups = FLAG_ALL,
+      .needs_full_name = true },
     { "start", "KEY", "begin at this key", flag_text, AT(start),
       .groups = FLAG_RANGE | FLAG_START },
     { "end", "KEY", "stop before this key", flag_text, AT(end), .groups = FLAG_RANGE },

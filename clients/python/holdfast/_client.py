@@ -14,8 +14,9 @@ from ._lease import AsyncLease, AsyncLock
 from ._nodes import Nodes
 from ._tls import new_context
 from ._values import (Consistency, Data, Item, Json, Listing, PastChange, Result, Reverted, Ttl,
-                      TxnResult, When, changed_prefix, duration, member, read_item, read_past_change,
-                      read_prefixes, read_reverted, read_txn, to_bytes, ttl_text, when_text)
+                      TxnResult, When, changed_prefix, check_deleted_prefix, duration, member,
+                      read_item, read_past_change, read_prefixes, read_reverted, read_txn, to_bytes,
+                      ttl_text, when_text)
 from ._watch import AsyncWatch
 
 _PAGE_KEYS_MAX = 1000
@@ -82,6 +83,8 @@ class BaseClient:
 
     async def _run(self, path: str, body: Json, operations: list[Json],
                    key: str | None) -> TxnResult:
+        for operation in operations:
+            check_deleted_prefix(operation)
         # Without an idempotency key, a node serves a request that only reads without the log.
         keyed = key is not None or any(op.get("type") not in ("get", "list") for op in operations)
         request = Request("POST", path, {}, body, keyed=keyed, key=key)

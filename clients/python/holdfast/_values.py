@@ -41,6 +41,17 @@ def changed_prefix(prefix: Data, for_all_keys: str) -> Data:
     return prefix
 
 
+class DeleteAll(dict[str, Any]):
+    """The operation of `op.delete_all()`. Its type sets it apart from a prefix that is empty by mistake."""
+
+
+def check_deleted_prefix(operation: Json) -> None:
+    """Applies `changed_prefix` to an operation that may have been written by hand."""
+    prefix = operation.get("prefix", operation.get("prefix_b64"))
+    if operation.get("type") == "delete_prefix" and prefix == "" and not isinstance(operation, DeleteAll):
+        changed_prefix(prefix, "op.delete_all()")
+
+
 def duration(seconds: float | None) -> str | None:
     return None if seconds is None else f"{math.ceil(seconds * 1000)}ms"
 

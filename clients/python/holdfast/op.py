@@ -3,7 +3,8 @@ from __future__ import annotations
 
 from typing import Literal, Mapping, Union
 
-from ._values import Data, Json, Ttl, changed_prefix, duration, member, to_base64, ttl_text
+from ._values import (Data, DeleteAll, Json, Ttl, changed_prefix, duration, member, to_base64,
+                      ttl_text)
 
 Relation = Literal["eq", "ne", "lt", "lte", "gt", "gte"]
 Number = Union[int, Mapping[Relation, int], None]
@@ -64,7 +65,7 @@ def delete_prefix(prefix: Data) -> Json:
 
 def delete_all() -> Json:
     """Deletes every key."""
-    return {"type": "delete_prefix", "prefix": ""}
+    return DeleteAll(type="delete_prefix", prefix="")
 
 
 def add(key: Data, by: int = 1, *, min: int | None = None, max: int | None = None,

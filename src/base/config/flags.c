@@ -159,7 +159,7 @@ const struct flag *flags_find(const struct flag *flags, unsigned groups, const c
         n++;
     }
     /* Shortened, unless it has a meaning of its own: --to is not --token-file. */
-    return n == 1 && translate(name, size) == NULL ? found : NULL;
+    return n == 1 && !found->needs_full_name && translate(name, size) == NULL ? found : NULL;
 }
 
 const char *flags_nearest(const struct flag *flags, unsigned groups, const char *name)

@@ -235,6 +235,7 @@ class AllKeys(unittest.TestCase):
             db.put("key", "")
             for words in (["delete", "--prefix="], ["delete"], ["delete", "--all", "key"], ["delete", "--all", "--prefix=a"],
                           ["revert", "--prefix=", *to_empty], ["revert", "", *to_empty], ["revert", *to_empty],
+                          ["delete", "-a"], ["delete", "--al"], ["revert", "-a", *to_empty],
                           ["batch", "delete-prefix", ""], ["txn", "then", "delete-prefix", ""]):
                 self.assertEqual(run(*words, environment=at)[0], 2, words)
             for command, text in (("batch", "delete --prefix="), ("batch", '{"operations":[{"type":"delete_prefix","prefix":""}]}'),
@@ -245,6 +246,9 @@ class AllKeys(unittest.TestCase):
                 self.assertRaisesRegex(ValueError, "delete_all", db.delete_prefix, empty)
                 self.assertRaisesRegex(ValueError, "delete_all", holdfast.op.delete_prefix, empty)
                 self.assertRaisesRegex(ValueError, "all_keys", db.revert, prefix=empty, to=1)
+            for by_hand in {"type": "delete_prefix", "prefix": ""}, {"type": "delete_prefix", "prefix_b64": ""}:
+                self.assertRaisesRegex(ValueError, "delete_all", db.batch, [by_hand])
+                self.assertRaisesRegex(ValueError, "delete_all", db.txn, otherwise=[by_hand])
             self.assertRaises(TypeError, db.delete_prefix, None)
             self.assertRaises(ValueError, db.revert, to=1)
             self.assertEqual(run("delete", "--all", "--dry-run", environment=at)[1], "would delete 2 keys\n")
