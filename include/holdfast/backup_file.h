@@ -41,6 +41,9 @@ const char *backup_file_check_index(uint64_t index, uint64_t term);
 /* Reads only the beginning of the file, and so does not notice damage further on.  False: it cannot
  * be read, or does not begin like a backup in a format that this program knows. */
 bool backup_file_read_position(const char *path, struct backup_position *out);
+/* False only if the file is absent, or certainly no backup of any release.  So it is true for a
+ * damaged backup, and for a file that this user may not read. */
+bool backup_file_may_be_backup(const char *path);
 
 /* The revision that --at means in this backup; NULL: its latest.  ERR_BAD_REQUEST: it is no WHEN,
  * or the backup does not cover it. */

@@ -263,9 +263,11 @@ static const char *const protections[] = {
 static int check_replaced_backup(const struct target *target)
 {
     struct backup_position old;
-    if (!backup_file_read_position(target->file, &old))
+    if (!backup_file_may_be_backup(target->file))
         return COMMAND_OK;
-    enum backup_fate fate = backup_rotation_compare(old, target->position);
+    enum backup_fate fate = backup_file_read_position(target->file, &old)
+                                ? backup_rotation_compare(old, target->position)
+                                : BACKUP_UNREADABLE;
     if (fate == BACKUP_EXPIRED)
         return COMMAND_OK;
     return command_fail(COMMAND_NOT_FOUND,

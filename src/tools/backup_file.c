@@ -225,6 +225,17 @@ bool backup_file_read_position(const char *path, struct backup_position *out)
     return err == ERR_NOT_FOUND || (err == OK && decoder.ended);
 }
 
+bool backup_file_may_be_backup(const char *path)
+{
+    char head[sizeof ROW_STREAM_MAGIC - 1] = { 0 };
+    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    if (fd < 0)
+        return errno != ENOENT;
+    bool is_read = read(fd, head, sizeof head) >= 0;
+    close(fd);
+    return !is_read || memcmp(head, ROW_STREAM_MAGIC, sizeof head) == 0;
+}
+
 /* ---- its history */
 
 enum err backup_file_revision(struct backup_file *backup, const char *at, uint64_t *revision)

@@ -174,6 +174,12 @@ class RegularBackups(unittest.TestCase):
             self.assertEqual(names(folder), [unreadable, link, *with_sums([newest])])
             self.assertIn("kept 1 backup that this program cannot read", warning)
             self.back_up(node.url, single, "--force", "--timeout=60s")
+            of_later_release = b"HOLDFAST\xff" + single.read_bytes()[9:]
+            single.write_bytes(of_later_release)
+            self.assertIn("cannot read", self.back_up(node.url, single, "--force", "--timeout=60s", status=1).stderr)
+            self.assertEqual(single.read_bytes(), of_later_release)
+            single.write_bytes(b"not a backup")
+            self.back_up(node.url, single, "--force", "--timeout=60s")
 
     def test_a_node_without_data_gives_no_backup(self):
         cluster = Cluster(2)
