@@ -151,6 +151,28 @@ static const struct {
     { false, false, false, "restore the same backup there too" },
 };
 
+/* If n1 has entries or does not answer, the witness may have acknowledged n1's entries. */
+START_TEST(a_witness_with_entries_that_no_restored_node_has_is_left_over)
+{
+    enum { ALL_ARE_NEW, ONE_HAS_ENTRIES, ONE_IS_DOWN };
+    cluster.from_leader = false;
+    strcpy(cluster.id, "c");
+    for (unsigned i = 0; i < 3; i++) {
+        cluster.nodes[i].witness = i == 2;
+        cluster.nodes[i].bootstrapping = i != 2;
+        cluster.nodes[i].lineage.founded_ms = 1;
+        cluster.nodes[i].last.index = 7;
+    }
+    cluster.nodes[0].bootstrapping = _i != ONE_HAS_ENTRIES;
+    if (_i == ONE_IS_DOWN)
+        take_down(0);
+    doctor_diagnose(&report, &cluster);
+    fflush(report.out);
+    ck_assert_msg(count_text("n3: this witness at h:9003 still has its data directory") == (_i == ALL_ARE_NEW),
+                  "%s", text);
+}
+END_TEST
+
 START_TEST(each_kind_of_survivor_is_one_problem)
 {
     cluster.survivors[cluster.n_survivors++] =
@@ -560,6 +582,7 @@ int main(void)
     tcase_add_test(tcase, without_a_majority_there_is_no_leader);
     tcase_add_loop_test(tcase, of_two_nodes_that_the_witness_refuses_only_one_is_to_be_recovered, 0,
                         sizeof RECOVERIES / sizeof *RECOVERIES);
+    tcase_add_loop_test(tcase, a_witness_with_entries_that_no_restored_node_has_is_left_over, 0, 3);
     tcase_add_loop_test(tcase, each_kind_of_survivor_is_one_problem, 0, sizeof SURVIVORS / sizeof *SURVIVORS);
     tcase_add_test(tcase, a_node_that_only_the_doctor_command_cannot_reach_is_a_warning);
     tcase_add_test(tcase, a_node_that_the_leader_cannot_reach_is_a_problem);

@@ -206,6 +206,8 @@ void doctor_read_info(struct holdfast_bytes json, struct observed_cluster *out);
 bool doctor_prefers(const struct observed_cluster *one, const struct observed_cluster *other);
 /* The node responds and belongs to the cluster being diagnosed. */
 bool doctor_in_cluster(const struct observed_cluster *cluster, const struct observed_node *node);
+/* The node of this cluster that responds with the member id `id`, or NULL. */
+const struct observed_node *doctor_node_of(const struct observed_cluster *cluster, const char *id);
 /* Whether a node finds another data directory at this member's address than the log records.  The
  * process there keeps running if it can dial no member. */
 bool doctor_has_other_directory(const struct observed_cluster *cluster, const char *id);

@@ -11,14 +11,6 @@
 
 enum { BACKUP_AGE_MAX_HOURS = 48 };
 
-static const struct observed_node *node_of(const struct observed_cluster *cluster, const char *id)
-{
-    for (uint32_t i = 0; i < cluster->n_nodes; i++)
-        if (doctor_in_cluster(cluster, &cluster->nodes[i]) && strcmp(cluster->nodes[i].id, id) == 0)
-            return &cluster->nodes[i];
-    return NULL;
-}
-
 /* Members announce their HTTP addresses through the log, so in a new cluster we can ask only the
  * nodes in --endpoints. */
 static bool is_heard_at_bootstrap(const struct observed_cluster *cluster,
@@ -40,7 +32,8 @@ static bool is_reachable(const struct observed_cluster *cluster,
                          const struct observed_member *member)
 {
     if (!cluster->from_leader)
-        return node_of(cluster, member->id) != NULL || is_heard_at_bootstrap(cluster, member);
+        return doctor_node_of(cluster, member->id) != NULL ||
+               is_heard_at_bootstrap(cluster, member);
     return member->health != HEALTH_DOWN;
 }
 
@@ -79,7 +72,7 @@ bool doctor_views_agree(const struct observed_cluster *cluster)
     for (uint32_t i = 0; i < cluster->n_members; i++) {
         const struct observed_member *member = &cluster->members[i];
         const struct observed_node *from;
-        bool responds = node_of(cluster, member->id) != NULL;
+        bool responds = doctor_node_of(cluster, member->id) != NULL;
         if (is_reachable(cluster, member) != responds || member->health == HEALTH_BEHIND ||
             (responds && failed_link(cluster, member, false, &from) != NULL))
             return false;
@@ -295,8 +288,8 @@ static bool is_blocked(const struct observed_node *from, const char *to)
 static bool is_blocked_from_leader(const struct observed_cluster *cluster,
                                    const struct observed_node *node)
 {
-    return node != NULL &&
-           (is_blocked(node, node->leader) || is_blocked(node_of(cluster, node->leader), node->id));
+    return node != NULL && (is_blocked(node, node->leader) ||
+                            is_blocked(doctor_node_of(cluster, node->leader), node->id));
 }
 
 static void check_packet_sizes(struct report *report, const struct observed_cluster *cluster,
@@ -326,7 +319,7 @@ static void check_packet_sizes(struct report *report, const struct observed_clus
 static void check_member(struct report *report, const struct observed_cluster *cluster,
                          const struct observed_member *member)
 {
-    const struct observed_node *node = node_of(cluster, member->id);
+    const struct observed_node *node = doctor_node_of(cluster, member->id);
     const struct observed_node *replacement = find_replacement(cluster, member);
     bool reachable = is_reachable(cluster, member);
     const char *name = member_label(member);
@@ -456,7 +449,7 @@ static void report_bootstrap(struct report *report, const struct observed_cluste
     bool restored = false, missing = false, refused = false;
     for (uint32_t i = 0; i < cluster->n_members; i++) {
         const struct observed_member *member = &cluster->members[i];
-        const struct observed_node *node = node_of(cluster, member->id);
+        const struct observed_node *node = doctor_node_of(cluster, member->id);
         refused |= refusal_by(cluster, member) != NULL;
         restored |= node != NULL && node->applied > 0;
         if (!is_reachable(cluster, member))
@@ -533,7 +526,8 @@ static struct votes count_votes(const struct observed_cluster *cluster, bool wit
             continue;
         count.all++;
         count.reachable += is_reachable(cluster, member);
-        count.cut_off += !is_reachable(cluster, member) && node_of(cluster, member->id) != NULL;
+        count.cut_off +=
+            !is_reachable(cluster, member) && doctor_node_of(cluster, member->id) != NULL;
     }
     return count;
 }
@@ -617,7 +611,7 @@ static void check_quorum(struct report *report, const struct observed_cluster *c
 static void check_lag(struct report *report, const struct observed_cluster *cluster,
                       const struct observed_member *member)
 {
-    const struct observed_node *node = node_of(cluster, member->id);
+    const struct observed_node *node = doctor_node_of(cluster, member->id);
     const char *name = member_label(member);
     if (!is_reachable(cluster, member) || member->lag == UINT64_MAX)
         return;

@@ -28,3 +28,11 @@ bool doctor_in_cluster(const struct observed_cluster *cluster, const struct obse
 {
     return has_cluster_id(cluster, node) && !doctor_has_other_directory(cluster, node->id);
 }
+
+const struct observed_node *doctor_node_of(const struct observed_cluster *cluster, const char *id)
+{
+    for (uint32_t i = 0; i < cluster->n_nodes; i++)
+        if (doctor_in_cluster(cluster, &cluster->nodes[i]) && strcmp(cluster->nodes[i].id, id) == 0)
+            return &cluster->nodes[i];
+    return NULL;
+}

@@ -179,11 +179,42 @@ static bool sees_survivor_with_data(const struct observed_cluster *cluster)
     return false;
 }
 
+/* A witness that stopped before it had stored the members' incarnations cannot recognize restored
+ * nodes as strangers, so it does not report itself as a survivor.  But the view of all members
+ * shows the same fact: the witness has acknowledged entries, although no other member has had any
+ * since the restore. */
+static bool find_unaware_witness(const struct observed_cluster *cluster, struct survivor *out)
+{
+    *out = (struct survivor){ 0 };
+    for (uint32_t i = 0; i < cluster->n_members; i++) {
+        const struct observed_member *member = &cluster->members[i];
+        const struct observed_node *node = doctor_node_of(cluster, member->id);
+        if (node == NULL)
+            return false;
+        bool is_freshly_restored = node->bootstrapping && node->lineage.founded_ms != 0;
+        if (node->witness && node->last.index > 0) {
+            out->witness = true;
+            snprintf(out->name, sizeof out->name, "%s", node->name);
+            snprintf(out->raft_addr, sizeof out->raft_addr, "%s", member->raft_addr);
+        } else if (is_freshly_restored) {
+            snprintf(out->rival_addr, sizeof out->rival_addr, "%s", member->raft_addr);
+        } else {
+            return false;
+        }
+    }
+    return out->witness && out->rival_addr[0] != '\0';
+}
+
 bool doctor_check_survivors(struct report *report, const struct observed_cluster *cluster)
 {
     const struct situation situation = assess(cluster);
-    if (situation.best == NULL)
-        return false;
+    if (situation.best == NULL) {
+        struct survivor witness;
+        bool is_found = find_unaware_witness(cluster, &witness);
+        if (is_found)
+            report_leftover(report, &witness);
+        return is_found;
+    }
     if (situation.leading != NULL) {
         if (situation.rival_has_leader)
             report_both_serving(report, &situation);
