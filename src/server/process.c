@@ -522,12 +522,12 @@ static int find_cluster(struct process *process)
     return status;
 }
 
-/* A witness and a node in memory have no data that they could have lost. */
+/* A witness has no data that it could have lost. */
 static int check_former_data(struct process *process)
 {
     const struct options *options = &process->options;
     char why[WHY_MAX];
-    if (!process->is_founder || options->witness || options->storage != STORAGE_LMDB)
+    if (!process->is_founder || options->witness)
         return EXIT_STATUS_OK;
     enum err err = former_data_check(options, &process->config, why);
     if (err == OK)

@@ -6,8 +6,11 @@
  *     DIR/OTHER                    this node under another name, or moved aside
  *     DIR, DIR/../NAME             --data-dir is one level too deep
  *     DIR/OTHER/NAME               --data-dir is one level too high
+ *     DIR.SUFFIX/NAME              all of DIR was moved aside, for example to DIR.old
  *
- * Other nodes may share DIR.  They are recognized because they run, or are among the peers. */
+ * Other nodes may share DIR.  They are recognized because they run, or are among the peers.
+ * With --storage=memory only DIR/NAME is examined: such a node is meant to start empty, but not in
+ * the place of a node that has data. */
 #include "former_data.h"
 
 #include "../process.h"
@@ -32,6 +35,7 @@ enum trace {
     TRACE_DATA_DIR_IS_NODE,
     TRACE_UNFINISHED_JOIN,
     TRACE_UNFINISHED_RESTORE,
+    TRACE_IGNORED_DIRECTORY, /* the node's own directory has data, but --storage is memory */
 };
 
 /* What a directory says about the node in it.  Texts are "" if the log does not have them. */
@@ -193,6 +197,18 @@ static void examine_sibling(struct search *search, const char *path, const char 
         examine_node(search, deeper);
 }
 
+/* An entry of the parent of DIR. */
+static void examine_renamed_data_dir(struct search *search, const char *path, const char *name)
+{
+    char copy[PATH_MAX], inside[PATH_MAX];
+    snprintf(copy, sizeof copy, "%s", search->options->data_dir);
+    const char *data_dir_name = basename(copy);
+    size_t size = strlen(data_dir_name);
+    bool has_added_suffix = strncmp(name, data_dir_name, size) == 0 && name[size] == '.';
+    if (has_added_suffix && join_path(inside, path, search->options->id))
+        examine_node(search, inside);
+}
+
 static void examine_for_etcd(struct search *search, const char *path)
 {
     if (has_file(path, "member/snap/db"))
@@ -210,9 +226,10 @@ static void search_all(struct search *search)
     if (has_log_or_state(data_dir) || has_file(data_dir, RESTORING_FILE))
         note_trace(search, TRACE_DATA_DIR_IS_NODE, data_dir);
     snprintf(parent, sizeof parent, "%s", data_dir); /* DIR need not exist, so no DIR/.. */
-    if (join_path(higher, dirname(parent), search->options->id) &&
-        strcmp(higher, search->own_path) != 0)
+    const char *above = dirname(parent);
+    if (join_path(higher, above, search->options->id) && strcmp(higher, search->own_path) != 0)
         examine_node(search, higher);
+    examine_entries(search, above, examine_renamed_data_dir);
 }
 
 /* ---- the advice */
@@ -262,6 +279,12 @@ static void explain(const struct search *search, char *why)
                        "and its name as --id",
                path);
         break;
+    case TRACE_IGNORED_DIRECTORY:
+        reject(why,
+               REFUSAL "%.300s holds the data of a node with this name, which --storage=memory "
+                       "would ignore; leave out that flag, or choose another --id or --data-dir",
+               path);
+        break;
     case TRACE_LEFTOVER:
         reject(why,
                REFUSAL "%.300s holds data of a node that was here before; put that data back, or "
@@ -293,7 +316,10 @@ enum err former_data_check(const struct options *options, const struct node_conf
 {
     struct search search = { .options = options, .config = config };
     server_data_path(options, search.own_path, sizeof search.own_path);
-    search_all(&search);
+    if (options->storage == STORAGE_LMDB)
+        search_all(&search);
+    else if (read_stored_node(search.own_path).has_data)
+        note_trace(&search, TRACE_IGNORED_DIRECTORY, search.own_path);
     if (search.trace == TRACE_NONE)
         return OK;
     explain(&search, why);

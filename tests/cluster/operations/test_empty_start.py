@@ -71,6 +71,19 @@ class EmptyStart(unittest.TestCase):
         (self.data / "member/snap/db").touch()
         self.assertEqual(self.refused("data of etcd"), [])
 
+    def test_a_data_dir_that_was_moved_aside_is_named(self):
+        self.saved.rename(self.own)
+        self.data.rename(self.top / "data.old")
+        self.refused("data.old/node1", f"--data-dir={self.data}/")
+        (command,) = self.refused("data.old/node1")
+        self.assertEqual(advice.paste(command).returncode, 0)
+        self.starts(has_data=False)
+
+    def test_memory_storage_does_not_hide_the_directory_of_the_node(self):
+        self.saved.rename(self.own)
+        self.refused("--storage=memory would ignore", "--storage=memory")
+        self.starts("--storage=memory", "--id=experiment", has_data=False)
+
     def test_a_recovered_directory_counts_before_its_first_start(self):
         self.saved.rename(self.own)
         self.assertEqual(run("recover", "--yes", "--min-revision=1", *self.node.flags()).returncode, 0)
