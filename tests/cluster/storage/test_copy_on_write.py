@@ -73,12 +73,19 @@ class CopyOnWrite(unittest.TestCase):
 
     def test_a_hidden_quota_of_btrfs_blocks_no_delete(self):
         """A node cannot keep a margin below a quota that it cannot see.  If the quota ends between a flush and its
-        header, the node must exit with status 74, and must work when it is started again."""
+        header, the node must exit with status 74, and must have every acknowledged write when it is started again."""
+        stored = []
+
         def request(method, target, body=None):
             try:
-                return self.node.request(method, target, body).status
+                status = self.node.request(method, target, body).status
+                if method == "PUT" and status == 200:
+                    stored.append(target)
+                return status
             except OSError:
                 self.assertEqual(self.node.process.wait(), 74)
+                last_words = [line for line in self.node.log().splitlines() if "exit=74" in line][-1]
+                self.assertRegex(last_words, "cannot write the (log|state) .* quota .* is used up")
                 self.node.process.ended_by_us = True
                 self.node.start()
                 wait_for("it answers again", self.node.status)
@@ -91,6 +98,9 @@ class CopyOnWrite(unittest.TestCase):
                 while request("PUT", next(keys), VALUE) != 503:
                     pass
                 for prefix in *(f"absent{i}" for i in range(50)), "big/":
+                    while prefix == "big/" and stored:
+                        key = stored.pop()
+                        self.assertEqual(request("GET", key) or request("GET", key), 200, key)
                     target = f"/kv?prefix={prefix}"
                     self.assertEqual(request("DELETE", target) or request("DELETE", target), 200)
 
