@@ -356,18 +356,19 @@ static bool json_op_reads(const cJSON *op)
     return type != NULL && (strcmp(type, "get") == 0 || strcmp(type, "list") == 0);
 }
 
-static bool json_op_deletes_all(const cJSON *op)
+/* cJSON ends a string at a NUL, so a prefix that begins with one looks empty too. */
+static bool json_op_may_delete_any_key(const cJSON *op)
 {
     const char *type = tree_text(op, "type"), *prefix = tree_text(op, "prefix");
     if (prefix == NULL)
         prefix = tree_text(op, "prefix_b64");
-    return type != NULL && strcmp(type, "delete_prefix") == 0 && prefix != NULL &&
-           prefix[0] == '\0';
+    bool deletes = type != NULL && (strcmp(type, "delete_prefix") == 0 || strcmp(type, "pop") == 0);
+    return deletes && prefix != NULL && prefix[0] == '\0';
 }
 
 struct json_effects {
     bool may_write; /* otherwise it gets no idempotency key, so a node serves it without the log */
-    bool deletes_all;
+    bool may_delete_any_key;
 };
 
 static struct json_effects json_effects_of(struct holdfast_bytes json)
@@ -380,7 +381,7 @@ static struct json_effects json_effects_of(struct holdfast_bytes json)
             continue;
         for (const cJSON *op = list->child; op != NULL; op = op->next) {
             effects.may_write |= !json_op_reads(op);
-            effects.deletes_all |= json_op_deletes_all(op);
+            effects.may_delete_any_key |= json_op_may_delete_any_key(op);
         }
     }
     cJSON_Delete(tree);
@@ -395,10 +396,11 @@ static struct holdfast_result *post_operations(struct holdfast *db, const char *
     if (json.size == 0 || json.data == NULL)
         return result_failure(HOLDFAST_BAD_ARGUMENT, if_empty);
     struct json_effects effects = json_effects_of(json);
-    if (effects.deletes_all)
-        return refuse_prefix(holdfast_text(""),
-                             "the operation delete-all (HOLDFAST_OP_DELETE_ALL) "
-                             "instead of JSON; a prefix that begins with a NUL needs prefix_b64");
+    if (effects.may_delete_any_key)
+        return result_failure(HOLDFAST_BAD_ARGUMENT,
+                              "a delete_prefix or a pop has an empty prefix; to delete every key, "
+                              "use the operation delete-all (HOLDFAST_OP_DELETE_ALL) instead of "
+                              "JSON; if the prefix begins with a NUL, give it as prefix_b64");
     buffer_add(&body, json.data, json.size);
     return post_json(db, path, &body, effects.may_write, call, RESPONSE_BATCH);
 }

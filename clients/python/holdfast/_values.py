@@ -46,10 +46,12 @@ class DeleteAll(dict[str, Any]):
 
 
 def check_deleted_prefix(operation: Json) -> None:
-    """Applies `changed_prefix` to an operation that may have been written by hand."""
+    """Refuses a delete or a pop with an empty prefix, also one that was written by hand."""
     prefix = operation.get("prefix", operation.get("prefix_b64"))
     if operation.get("type") == "delete_prefix" and prefix == "" and not isinstance(operation, DeleteAll):
         changed_prefix(prefix, "op.delete_all()")
+    if operation.get("type") == "pop" and prefix == "":
+        raise ValueError("the prefix is empty, so a pop would take any key in the store")
 
 
 def duration(seconds: float | None) -> str | None:

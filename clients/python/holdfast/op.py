@@ -86,7 +86,7 @@ def append(prefix: Data, value: Data, *, ttl: float | None = None, lease: str | 
 
 def pop(prefix: Data, *, to: Data | None = None, value: Data | None = None,
         ttl: float | None = None, lease: str | None = None) -> Json:
-    """Deletes and returns the first key of a prefix.
+    """Deletes and returns the first key of a prefix, which must not be empty.
 
     With `to`, and `lease` or `ttl`, it instead returns the first key that has no claim, and creates
     the claim: a key of the same name under `to`, with `value`.

@@ -236,13 +236,16 @@ class AllKeys(unittest.TestCase):
             for words in (["delete", "--prefix="], ["delete"], ["delete", "--all", "key"], ["delete", "--all", "--prefix=a"],
                           ["revert", "--prefix=", *to_empty], ["revert", "", *to_empty], ["revert", *to_empty],
                           ["delete", "-a"], ["delete", "--al"], ["revert", "-a", *to_empty],
-                          ["batch", "delete-prefix", ""], ["txn", "then", "delete-prefix", ""]):
+                          ["batch", "delete-prefix", ""], ["txn", "then", "delete-prefix", ""], ["batch", "pop", ""]):
                 self.assertEqual(run(*words, environment=at)[0], 2, words)
             for command, text in (("batch", "delete --prefix="), ("batch", '{"operations":[{"type":"delete_prefix","prefix":""}]}'),
                                   ("txn", '{"then":[{"type":"get","key":"a"},{"type":"delete_prefix","prefix_b64":""}]}')):
                 code, _, errors = run(command, stdin=text, environment=at)
                 self.assertEqual((code, "delete-all" in errors), (2, True), errors)
+            code, _, errors = run("batch", stdin='{"operations":[{"type":"pop","prefix":""}]}', environment=at)
+            self.assertEqual((code, "empty prefix" in errors), (2, True), errors)
             for empty in "", b"":
+                self.assertRaisesRegex(ValueError, "prefix is empty", db.pop, empty)
                 self.assertRaisesRegex(ValueError, "delete_all", db.delete_prefix, empty)
                 self.assertRaisesRegex(ValueError, "delete_all", holdfast.op.delete_prefix, empty)
                 self.assertRaisesRegex(ValueError, "all_keys", db.revert, prefix=empty, to=1)
