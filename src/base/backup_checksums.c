@@ -79,6 +79,14 @@ static int sum_name(char out[SUMS_PATH_MAX], const char *file)
     return snprintf(out, SUMS_PATH_MAX, "%s.sha256", file) < SUMS_PATH_MAX ? 0 : ENAMETOOLONG;
 }
 
+/* The permissions that fopen would give a new file.  The umask can only be read by setting it. */
+static unsigned default_mode(void)
+{
+    mode_t mask = umask(S_IRWXG | S_IRWXO);
+    umask(mask);
+    return DEFFILEMODE & ~mask;
+}
+
 bool checksums_write(const char *file, const char *sha256, char *why)
 {
     char name[SUMS_PATH_MAX], line[SHA256_TEXT_MAX + SUMS_PATH_MAX];
@@ -86,7 +94,7 @@ bool checksums_write(const char *file, const char *sha256, char *why)
     if (sum_name(name, file) != 0)
         return reject(why, "the path %.100s... is too long", file);
     snprintf(line, sizeof line, "%s  %s\n", sha256, slash != NULL ? slash + 1 : file);
-    return file_write_whole(name, line, strlen(line), 0644, true, why);
+    return file_write_whole(name, line, strlen(line), default_mode(), true, why);
 }
 
 int checksums_read(const char *file, char sha256[SHA256_TEXT_MAX])

@@ -47,9 +47,12 @@ class Backups(unittest.TestCase):
             with Load(cluster, writers=2) as load:
                 load.wait_progress(20)
                 before = {w.key(i): w.value(i) for w in load.writers for i in list(w.acknowledged)}
+                umask = os.umask(0o077)
                 taken = backup(follower, file)
+                os.umask(umask)
                 self.assertEqual(taken.returncode, 0, taken.stderr)
             report = json.loads(taken.stdout)
+            self.assertEqual(os.stat(file + ".sha256").st_mode & 0o777, 0o600)
             with open(file, "rb") as data:
                 self.assertEqual(hashlib.sha256(data.read()).hexdigest(), report["sha256"])
             check = subprocess.run(["sha256sum", "-c", "backup.mdb.sha256"], cwd=cluster.directory,
