@@ -38,6 +38,7 @@ struct credential {
     /* Not NULL: a token from a watch cookie, of which only `id` is known so far.  The node has it
      * decrypted when it checks the credential (node_host.unseal).  Borrowed from the request. */
     const struct blob *sealed;
+    uint64_t cookie_key; /* a hash of that cookie, which outlasts `sealed`; 0: there is no cookie */
 };
 
 /* Compares in constant time. */

@@ -36,7 +36,9 @@ struct admission {
     struct rate_limiter *requests, *bytes, *identity_requests, *identity_bytes;
     struct rate_limiter *failures, *refusals; /* refusals: lines about them in the audit log */
     struct recent_keys verified;              /* tokens that the cluster has recognised */
-    struct recent_keys logins;                /* login tokens, with the time of their last use */
+    /* The same for watch cookies.  A client can make any number, which must not evict tokens. */
+    struct recent_keys verified_cookies;
+    struct recent_keys logins; /* login tokens, with the time of their last use */
     struct recent_keys bad_guesses;
     atomic_uint_fast64_t failures_until_ms;   /* all failures have expired by then */
     atomic_uint_fast64_t omitted, omitted_ms; /* count since the last report; its time */
@@ -278,13 +280,17 @@ static bool unseal_root_token(struct admission *admission, struct slice sealed, 
 bool admission_identify_sealed(struct admission *admission, const struct blob *sealed,
                                uint64_t now_ms, struct credential *out)
 {
+    const struct slice bytes = blob_slice(sealed);
     uint64_t id;
     *out = (struct credential){ .kind = CREDENTIAL_NONE };
-    if (!sealed_token_id(blob_slice(sealed), &id))
+    if (!sealed_token_id(bytes, &id))
         return false;
     if (id != 0)
-        *out = (struct credential){ .kind = CREDENTIAL_TOKEN, .id = id, .sealed = sealed };
-    else if (unseal_root_token(admission, blob_slice(sealed), now_ms, out))
+        *out = (struct credential){ .kind = CREDENTIAL_TOKEN,
+                                    .id = id,
+                                    .sealed = sealed,
+                                    .cookie_key = secret_key_of(admission, &bytes, 1) };
+    else if (unseal_root_token(admission, bytes, now_ms, out))
         out->kind = CREDENTIAL_ROOT;
     return out->kind != CREDENTIAL_NONE;
 }
@@ -292,12 +298,13 @@ bool admission_identify_sealed(struct admission *admission, const struct blob *s
 void admission_unseal(struct admission *admission, struct credential *credential,
                       const unsigned char digest[AUTH_DIGEST_SIZE], uint64_t wall_ms)
 {
-    struct credential unsealed = { .kind = CREDENTIAL_TOKEN };
+    struct credential unsealed = { .kind = CREDENTIAL_TOKEN, .cookie_key = credential->cookie_key };
     struct authorization parsed;
     if (sealed_token_open(blob_slice(credential->sealed), digest, &parsed)) {
         struct slice token = slice_of(parsed.secret, parsed.size);
-        if ((credential_is_token(token, &unsealed) ||
-             is_login_token(admission, token, &unsealed)) &&
+        bool is_token =
+            credential_is_token(token, &unsealed) || is_login_token(admission, token, &unsealed);
+        if (is_token && unsealed.id == credential->id &&
             !admission_login_expired(admission, &unsealed, wall_ms))
             *credential = unsealed;
     }
@@ -332,20 +339,34 @@ uint64_t admission_address_key(const struct admission *admission, const char *ad
     return hash_of(admission, CREDENTIAL_NONE, ip, 8);
 }
 
-/* Keyed by the secret, so that knowing a token's id is not enough to use up its limit. */
+/* Covers both the secret and the id, so that knowing a token's id is not enough to use up its
+ * limit, not even with the secret of another token. */
 static uint64_t hash_of_token(const struct admission *admission,
                               const struct credential *credential)
 {
-    return hash_of(admission, CREDENTIAL_TOKEN, credential->digest, sizeof credential->digest);
+    unsigned char bytes[sizeof credential->id + AUTH_DIGEST_SIZE];
+    memcpy(mempcpy(bytes, &credential->id, sizeof credential->id), credential->digest,
+           AUTH_DIGEST_SIZE);
+    return hash_of(admission, CREDENTIAL_TOKEN, bytes, sizeof bytes);
 }
 
 void admission_set_verified(struct admission *admission, const struct credential *credential,
                             bool is_verified)
 {
-    if (credential->kind == CREDENTIAL_TOKEN)
+    if (credential->cookie_key != 0)
+        recent_keys_set(&admission->verified_cookies, credential->cookie_key, is_verified);
+    else if (credential->kind == CREDENTIAL_TOKEN)
         recent_keys_set(&admission->verified, hash_of_token(admission, credential), is_verified);
 }
 
+static bool was_verified(const struct admission *admission, const struct credential *credential)
+{
+    if (credential->cookie_key != 0)
+        return recent_keys_get(&admission->verified_cookies, credential->cookie_key) != 0;
+    return recent_keys_get(&admission->verified, hash_of_token(admission, credential)) != 0;
+}
+
+/* A token and all its cookies share one limit, which is therefore found by the token's id. */
 uint64_t admission_client_key(const struct admission *admission,
                               const struct credential *credential, uint64_t address_key)
 {
@@ -353,10 +374,9 @@ uint64_t admission_client_key(const struct admission *admission,
         return hash_of(admission, credential->kind, "", 0);
     if (credential->kind == CREDENTIAL_CERTIFICATE)
         return hash_of(admission, credential->kind, credential->name, strlen(credential->name));
-    if (credential->kind != CREDENTIAL_TOKEN)
+    if (credential->kind != CREDENTIAL_TOKEN || !was_verified(admission, credential))
         return address_key;
-    uint64_t token = hash_of_token(admission, credential);
-    return recent_keys_get(&admission->verified, token) != 0 ? token : address_key;
+    return hash_of(admission, CREDENTIAL_TOKEN, &credential->id, sizeof credential->id);
 }
 
 uint64_t admission_bytes_wait_ms(struct admission *admission, uint64_t client_key, size_t own,

@@ -277,6 +277,9 @@ START_TEST(an_unknown_token_is_rate_limited_by_client_address)
         ck_assert(admission_client_key(admission, &unknown, address) == address);
     }
     ck_assert(admission_client_key(admission, &verified, address) == own);
+    struct credential with_foreign_id = verified;
+    with_foreign_id.id++;
+    ck_assert(admission_client_key(admission, &with_foreign_id, address) == address);
     admission_set_verified(admission, &verified, false);
     ck_assert(admission_client_key(admission, &verified, address) == address);
     admission_close(admission);

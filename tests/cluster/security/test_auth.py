@@ -156,6 +156,26 @@ class WatchCookie(unittest.TestCase):
             for cookie in cookies:
                 wait_for("the cookie of a revoked token is refused", lambda cookie=cookie: self.watch_status(leader, cookie) == 401)
 
+    def test_it_counts_against_the_rate_limit_of_its_identity(self):
+        cluster = Cluster(1, environment=PATIENT)
+        cluster.extra = [*root_file(cluster), "--identity-rate=20"]
+
+        def is_limited(cookie):
+            """An EventSource would give up on a 429, so the refusal comes as an event."""
+            with Watch(node, {"Cookie": cookie, "Accept": "text/event-stream"}, prefix="app/") as watch:
+                self.assertEqual(watch.status, 200)
+                return b"rate limit" in watch.response.read1()
+        with cluster:
+            node = cluster.nodes[0]
+            ready(cluster)
+            wait_for("it takes roles", lambda: node.request(
+                "PUT", "/auth/roles/app", '{"permissions":[{"prefix":"app/","access":"read"}]}', AS_ROOT).status == 201)
+            greedy, modest = (self.sign_in(node, make_token(node, name, "app")["Authorization"]) for name in ("greedy", "modest"))
+            self.assertEqual([is_limited(greedy), is_limited(modest)], [False, False])
+            for _ in range(5): # a shared limit could admit one request by chance, but hardly five
+                wait_for("the greedy browser is limited", lambda: is_limited(greedy), every=0)
+                self.assertFalse(is_limited(modest))
+
     def test_it_expires_with_a_login_token(self):
         node = etcd_auth.start(self, 1, "--auth", "--auth-token-ttl=1s").nodes[0]
         node.cluster.token = None
