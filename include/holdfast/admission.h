@@ -54,21 +54,23 @@ void admission_renew_login(struct admission *admission, const struct credential 
                            uint64_t wall_ms);
 
 /* ---- sealed tokens.  The watch cookie holds its token encrypted, so that a thief of the cookie
- * cannot put the token into an Authorization header.  The key is the token's stored digest. */
+ * cannot put the token into an Authorization header.  The key is derived from the token's stored
+ * digest and salt. */
 
 enum { SEALED_TOKEN_MAX = 292 }; /* bytes */
 
 /* Seals the token in an Authorization header, which admission_identify has turned into
- * `credential`. NULL: there is no memory for that. */
+ * `credential`.  Unless it is a root token, the node must have checked `credential`.  NULL: there
+ * is no memory for that. */
 struct blob *admission_seal(const char *authorization, const struct credential *credential);
 /* As admission_identify.  A root token is decrypted at once.  For a token of the cluster, `out`
  * borrows `sealed`, and matches no identity until admission_unseal has succeeded. */
 bool admission_identify_sealed(struct admission *admission, const struct blob *sealed,
                                uint64_t now_ms, struct credential *out);
-/* Decrypts credential->sealed with the digest that the cluster stores for credential->id.  If that
+/* Decrypts credential->sealed with the token that the cluster stores for credential->id.  If that
  * fails, or yields a login token that has expired, `credential` stays as it is. */
 void admission_unseal(struct admission *admission, struct credential *credential,
-                      const unsigned char digest[AUTH_DIGEST_SIZE], uint64_t wall_ms);
+                      const struct auth_token *stored, uint64_t wall_ms);
 
 /* A random, nonzero id for a token or a lease. */
 uint64_t random_id(void);

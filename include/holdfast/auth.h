@@ -34,6 +34,7 @@ struct credential {
     } login;
     uint64_t id;
     unsigned char digest[AUTH_DIGEST_SIZE];
+    unsigned char salt[AUTH_SALT_SIZE]; /* the stored one; set by the node, for admission_seal */
     char name[IDENTITY_NAME_MAX + 1];
     /* Not NULL: a token from a watch cookie, of which only `id` is known so far.  The node has it
      * decrypted when it checks the credential (node_host.unseal).  Borrowed from the request. */

@@ -74,10 +74,9 @@ struct node_host {
     void (*damaged)(void *arg, enum err err);
     /* Whether this CREDENTIAL_ROOT's token is still valid.  NULL: root tokens stay valid. */
     bool (*is_root)(void *arg, const struct credential *credential);
-    /* Decrypts credential->sealed with the stored digest of the token that it names; see
+    /* Decrypts credential->sealed with the stored token that it names; see
      * admission_unseal.  May be NULL. */
-    void (*unseal)(void *arg, struct credential *credential,
-                   const unsigned char digest[AUTH_DIGEST_SIZE]);
+    void (*unseal)(void *arg, struct credential *credential, const struct auth_token *stored);
     /* A traced write that a follower forwarded has completed.  May be NULL. */
     void (*traced)(void *arg, const struct op *op, uint64_t took_us);
     /* This node is fenced, because a cluster that has superseded its own has answered at

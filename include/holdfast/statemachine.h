@@ -392,9 +392,8 @@ struct auth_identity {
 };
 bool statemachine_identify(const struct statemachine *sm, const struct credential *credential,
                            struct auth_identity *out);
-/* The stored digest of a token, valid until the next entry is applied; NULL: there is no such
- * token. */
-const unsigned char *statemachine_token_digest(const struct statemachine *sm, uint64_t id);
+/* Valid until the next entry is applied; NULL: there is no such token. */
+const struct auth_token *statemachine_token(const struct statemachine *sm, uint64_t id);
 
 bool statemachine_has_identities(const struct statemachine *sm); /* there are any */
 bool statemachine_auth_enabled(const struct statemachine *sm);   /* by EDIT_ENABLE */

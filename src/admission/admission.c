@@ -256,7 +256,8 @@ struct blob *admission_seal(const char *authorization, const struct credential *
         return NULL;
     uint64_t id = credential->kind == CREDENTIAL_ROOT ? 0 : credential->id;
     struct blob *sealed =
-        sealed_token_new(id, credential->digest, slice_of(parsed.secret, parsed.size));
+        sealed_token_new(id, (struct seal){ credential->digest, credential->salt },
+                         slice_of(parsed.secret, parsed.size));
     explicit_bzero(parsed.secret, parsed.size);
     return sealed;
 }
@@ -264,13 +265,14 @@ struct blob *admission_seal(const char *authorization, const struct credential *
 static bool unseal_root_token(struct admission *admission, struct slice sealed, uint64_t now_ms,
                               struct credential *out)
 {
+    static const unsigned char no_salt[AUTH_SALT_SIZE];
     struct root_digests digests = { 0 };
     struct authorization parsed;
     bool is_open = false;
     if (admission->root_tokens != NULL)
         root_tokens_copy(admission->root_tokens, now_ms, &digests);
     for (unsigned i = 0; !is_open && i < digests.n; i++)
-        is_open = sealed_token_open(sealed, digests.at[i], &parsed);
+        is_open = sealed_token_open(sealed, (struct seal){ digests.at[i], no_salt }, &parsed);
     if (is_open)
         credential_digest(slice_of(parsed.secret, parsed.size), out->digest);
     explicit_bzero(&parsed, sizeof parsed);
@@ -296,11 +298,12 @@ bool admission_identify_sealed(struct admission *admission, const struct blob *s
 }
 
 void admission_unseal(struct admission *admission, struct credential *credential,
-                      const unsigned char digest[AUTH_DIGEST_SIZE], uint64_t wall_ms)
+                      const struct auth_token *stored, uint64_t wall_ms)
 {
+    const struct seal seal = { stored->digest, stored->salt };
     struct credential unsealed = { .kind = CREDENTIAL_TOKEN, .cookie_key = credential->cookie_key };
     struct authorization parsed;
-    if (sealed_token_open(blob_slice(credential->sealed), digest, &parsed)) {
+    if (sealed_token_open(blob_slice(credential->sealed), seal, &parsed)) {
         struct slice token = slice_of(parsed.secret, parsed.size);
         bool is_token =
             credential_is_token(token, &unsealed) || is_login_token(admission, token, &unsealed);

@@ -1,11 +1,14 @@
 /* sealed_token.c - encrypts a token so that only the nodes that accept the token can read it.
  *
  * The watch cookie holds a sealed token.  The key is derived from the token's digest, which those
- * nodes store and never show to a client.  So sealing stores nothing and needs no shared secret,
- * and a sealed token works on every node, and across restarts, exactly as long as the token does.
+ * nodes store.  So sealing stores nothing and needs no shared secret, and a sealed token works on
+ * every node, and across restarts, exactly as long as the token does.
  *
- * A thief of the cookie lacks the digest, and cannot decrypt the token.  A thief of a backup has
- * the digest, but cannot make a cookie, because the decrypted token is verified like any other.
+ * A user's digest is no secret: it can be computed from any login token of that user, even from an
+ * expired one.  So the key also depends on the salt of the user's password.
+ *
+ * A thief of the cookie lacks the key, and cannot decrypt the token.  A thief of a backup has
+ * the key, but cannot make a cookie, because the decrypted token is verified like any other.
  *
  *     id (8), nonce (12), the token in AES-256-GCM, tag (16) */
 #include "sealed_token.h"
@@ -24,25 +27,25 @@ _Static_assert(OVERHEAD + CREDENTIAL_SECRET_MAX == SEALED_TOKEN_MAX,
 
 enum direction { DECRYPT = 0, ENCRYPT = 1 }; /* as EVP_CipherInit_ex takes it */
 
-static void derive_key(const unsigned char digest[AUTH_DIGEST_SIZE],
-                       unsigned char key[AUTH_DIGEST_SIZE])
+static void derive_key(struct seal seal, unsigned char key[AUTH_DIGEST_SIZE])
 {
     static const unsigned char purpose[] = "holdfast sealed token";
     SHA256_CTX sha256;
     SHA256_Init(&sha256);
     SHA256_Update(&sha256, purpose, sizeof purpose);
-    SHA256_Update(&sha256, digest, AUTH_DIGEST_SIZE);
+    SHA256_Update(&sha256, seal.digest, AUTH_DIGEST_SIZE);
+    SHA256_Update(&sha256, seal.salt, AUTH_SALT_SIZE);
     SHA256_Final(key, &sha256);
 }
 
 /* `head` has the id and the nonce.  Encrypting writes `tag`, and decrypting verifies it. */
-static bool run_cipher(enum direction direction, const unsigned char digest[AUTH_DIGEST_SIZE],
+static bool run_cipher(enum direction direction, struct seal seal,
                        const unsigned char head[TOKEN_AT], struct slice in, unsigned char *out,
                        unsigned char tag[TAG_SIZE])
 {
     unsigned char key[AUTH_DIGEST_SIZE];
     int size;
-    derive_key(digest, key);
+    derive_key(seal, key);
     EVP_CIPHER_CTX *cipher = EVP_CIPHER_CTX_new();
     require_memory(cipher != NULL);
     bool good =
@@ -61,14 +64,13 @@ static bool run_cipher(enum direction direction, const unsigned char digest[AUTH
     return good;
 }
 
-struct blob *sealed_token_new(uint64_t id, const unsigned char digest[AUTH_DIGEST_SIZE],
-                              struct slice token)
+struct blob *sealed_token_new(uint64_t id, struct seal seal, struct slice token)
 {
     struct blob *sealed = blob_new(OVERHEAD + token.size);
     unsigned char *encrypted = sealed->data + TOKEN_AT;
     big_endian_put(sealed->data, id, ID_SIZE);
     random_bytes(sealed->data + ID_SIZE, NONCE_SIZE);
-    if (run_cipher(ENCRYPT, digest, sealed->data, token, encrypted, encrypted + token.size))
+    if (run_cipher(ENCRYPT, seal, sealed->data, token, encrypted, encrypted + token.size))
         return sealed;
     blob_unref(sealed);
     return NULL;
@@ -82,8 +84,7 @@ bool sealed_token_id(struct slice sealed, uint64_t *id)
     return true;
 }
 
-bool sealed_token_open(struct slice sealed, const unsigned char digest[AUTH_DIGEST_SIZE],
-                       struct authorization *out)
+bool sealed_token_open(struct slice sealed, struct seal seal, struct authorization *out)
 {
     const unsigned char *bytes = sealed.data;
     unsigned char tag[TAG_SIZE];
@@ -92,6 +93,6 @@ bool sealed_token_open(struct slice sealed, const unsigned char digest[AUTH_DIGE
         return false;
     *out = (struct authorization){ .size = sealed.size - OVERHEAD };
     memcpy(tag, bytes + TOKEN_AT + out->size, TAG_SIZE);
-    return run_cipher(DECRYPT, digest, bytes, slice_of(bytes + TOKEN_AT, out->size),
+    return run_cipher(DECRYPT, seal, bytes, slice_of(bytes + TOKEN_AT, out->size),
                       (unsigned char *)out->secret, tag);
 }

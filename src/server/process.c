@@ -390,10 +390,9 @@ static bool is_root(void *arg, const struct credential *credential)
     return admission_is_root(process_of(arg)->admission, credential, clock_monotonic_ms());
 }
 
-static void unseal(void *arg, struct credential *credential,
-                   const unsigned char digest[AUTH_DIGEST_SIZE])
+static void unseal(void *arg, struct credential *credential, const struct auth_token *stored)
 {
-    admission_unseal(process_of(arg)->admission, credential, digest, clock_wall_ms());
+    admission_unseal(process_of(arg)->admission, credential, stored, clock_wall_ms());
 }
 
 static void traced(void *arg, const struct op *op, uint64_t took_us)

@@ -109,6 +109,32 @@ START_TEST(a_login_token_expires_when_unused_and_cannot_be_altered)
 }
 END_TEST
 
+/* Anyone with an expired login token can compute the user's digest, but not the salt. */
+START_TEST(the_digest_of_a_user_does_not_open_a_sealed_login_token)
+{
+    struct auth_token user = { .id = 5 }, without_salt = user;
+    struct admission *admission;
+    struct credential credential;
+    char text[LOGIN_TOKEN_SIZE + 1], header[sizeof "Bearer " + LOGIN_TOKEN_SIZE];
+    ck_assert(admission_open(&(struct admission_config){ .login_ttl_ms = 300 }, &admission, why));
+    ck_assert_int_eq(password_set(&user, slice_text("right")), OK);
+    ck_assert_int_eq(password_check(&user, slice_text("right"), 1000, text), OK);
+    ck_assert(identify_login(admission, text, &credential));
+    memcpy(credential.salt, user.salt, sizeof user.salt); /* as the node does */
+    memcpy(without_salt.digest, credential.digest, sizeof credential.digest);
+    snprintf(header, sizeof header, "Bearer %s", text);
+    struct blob *sealed = admission_seal(header, &credential);
+
+    ck_assert(admission_identify_sealed(admission, sealed, 0, &credential));
+    admission_unseal(admission, &credential, &without_salt, 1000);
+    ck_assert_ptr_nonnull(credential.sealed);
+    admission_unseal(admission, &credential, &user, 1000);
+    ck_assert_ptr_null(credential.sealed);
+    blob_unref(sealed);
+    admission_close(admission);
+}
+END_TEST
+
 START_TEST(a_new_token_is_recognised_by_its_text)
 {
     struct auth_token token = { 0 }, other = { 0 };
@@ -403,6 +429,7 @@ int main(void)
     tcase_add_test(tests, an_authorization_header_of_any_length_is_read_or_refused);
     tcase_set_timeout(tests, 60);
     tcase_add_test(tests, a_login_token_expires_when_unused_and_cannot_be_altered);
+    tcase_add_test(tests, the_digest_of_a_user_does_not_open_a_sealed_login_token);
     tcase_add_test(tests, a_new_token_is_recognised_by_its_text);
     tcase_add_test(tests, root_tokens_can_be_rotated_without_downtime);
     tcase_add_test(tests, a_bad_root_token_file_is_refused_with_a_hint);

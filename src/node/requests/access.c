@@ -93,9 +93,9 @@ static enum err authorize_lease(const struct auth_rights *rights, const struct o
  * token, the credential stays sealed until the op is checked again. */
 static void unseal(struct node *node, struct credential *credential)
 {
-    const unsigned char *digest = statemachine_token_digest(node->sm, credential->id);
-    if (digest != NULL && node->host.unseal != NULL)
-        node->host.unseal(node->host.arg, credential, digest);
+    const struct auth_token *stored = statemachine_token(node->sm, credential->id);
+    if (stored != NULL && node->host.unseal != NULL)
+        node->host.unseal(node->host.arg, credential, stored);
 }
 
 static enum err check_permissions(struct node *node, struct op *op)
@@ -119,6 +119,7 @@ static enum err check_permissions(struct node *node, struct op *op)
         return needs_identity(op) ? ERR_UNAUTHENTICATED : OK;
     *(char *)slice_copy(credential->name, identity.token->name) = '\0';
     credential->id = identity.token->id;
+    memcpy(credential->salt, identity.token->salt, sizeof credential->salt);
     bool needs_password = credential->kind == CREDENTIAL_TOKEN && !credential->is_confirmed;
     credential->generation = needs_password ? identity.token->generation : GENERATION_ANY;
     op->identity = credential->name;

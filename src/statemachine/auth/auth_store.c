@@ -570,10 +570,10 @@ bool statemachine_identify(const struct statemachine *sm, const struct credentia
     return true;
 }
 
-const unsigned char *statemachine_token_digest(const struct statemachine *sm, uint64_t id)
+const struct auth_token *statemachine_token(const struct statemachine *sm, uint64_t id)
 {
     const struct token *token = token_by_id(sm->identities, id);
-    return token != NULL ? token->token.digest : NULL;
+    return token != NULL ? &token->token : NULL;
 }
 
 void auth_store_rights(const struct statemachine *sm, uint64_t token, struct auth_rights *out)
