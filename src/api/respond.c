@@ -617,7 +617,8 @@ void call_fail_op(struct call *call)
         call_explain_no_space(call, &problem);
         failure.is_final = exceeds_quota(op);
     }
-    if (op->err == ERR_KEYS_FULL) /* a refusal by the number of keys has a result */
+    /* Here the cause is a lack of space.  The limit on the number of keys ends in fail_result. */
+    if (op->err == ERR_KEYS_FULL)
         problem_set(&problem, op->err,
                     "send the request without its Idempotency-Key, unless an earlier copy may "
                     "have been applied; or acknowledge earlier responses with Idempotency-Done",

@@ -28,7 +28,6 @@ enum {
      * needed for the majority.  A result is stored even then, if all results together stay below
      * this size. */
     RESULTS_ALWAYS_STORED_BYTES = 256 * 1024,
-
 };
 
 /* ---- what a command costs */
@@ -55,8 +54,8 @@ static uint64_t rows_charge(uint16_t rule, const struct command *command)
     return leases * charge_of_row(rule, TABLE_LEASES, LEASE_ID_SIZE, LEASE_ROW_SIZE);
 }
 
-/* As if each put created its key, and all branches ran.  Claims are left out, because they have an
- * overdraft. */
+/* Assumes that each put creates its key, and that all branches run.  The claims of pops are left
+ * out, because they have an overdraft. */
 static struct growth growth_of(uint16_t rule, const struct command *command)
 {
     struct growth all = { .charge = rows_charge(rule, command) };
@@ -164,8 +163,8 @@ enum err charges_check_claim(struct statemachine *sm, struct growth growth)
     return check_charge_limit(sm, growth.charge, delete_overdraft(sm) + CLAIM_OVERDRAFT_BYTES);
 }
 
-/* ERR_KEYS_FULL says that the command would work without its idempotency key.  The client libraries
- * then send it without one, so a delete works however many results are stored. */
+/* ERR_KEYS_FULL says that the result does not fit.  The client libraries then send the command
+ * without its idempotency key, so a delete works however many results are stored. */
 static enum err check_result(struct statemachine *sm, size_t size, uint64_t overdraft)
 {
     if (sm->idempotency.key.size == 0 ||

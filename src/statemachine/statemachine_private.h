@@ -19,9 +19,9 @@
 /* What the gets and lists of an ordinary entry may return.  Further gets are deferred, or else the
  * entry needs EXPENSIVE_RESULTS. */
 enum { INLINE_BYTES_MAX = 64 * 1024 };
-enum {
-    RESULT_HEAD_BYTES = 64
-}; /* of a stored result, and of each operation's part in it, at most */
+
+/* The largest size of a stored result's header, and of each operation's header in that result. */
+enum { RESULT_HEAD_BYTES = 64 };
 
 /* To change a lease, a token or a stored result: both its row and its copy in memory. */
 enum { WORK_RECORD = 2 * WORK_LOOKUP };

@@ -1,8 +1,8 @@
 /* tombstones.c - moves a walk past the deletes that are not flushed yet.
  *
- * The limits of a program cannot count tombstones, because each node has flushed others.  So
- * passing them must be cheap: each long run is walked once, and is then remembered as a gap
- * (key_gaps.h). */
+ * The limits of a program cannot count tombstones, because their number depends on when each node
+ * has flushed.  So passing them must be cheap: each long run is walked once, and is then remembered
+ * as a gap (key_gaps.h). */
 #include "mvcc.h"
 
 /* A shorter run is passed faster by steps than by a search. */

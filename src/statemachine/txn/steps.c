@@ -13,7 +13,7 @@
 
 enum {
     INTEGER_TEXT_MAX = 20,
-    STEPS_PER_UNIT = 2,   /* of the program, that a trial compares with a deleted range */
+    STEPS_PER_UNIT = 2,   /* a trial compares this many steps with a deleted range in one unit */
     WORK_COPY_BYTES = 16, /* written and flushed in one unit */
 };
 

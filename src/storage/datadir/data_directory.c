@@ -181,7 +181,8 @@ static enum err recover_or_create(struct data_directory *dir, struct identity *i
     if (found.log)
         return recover(dir, identity, found.state, check, message);
     warn_of_other_files(path, &found);
-    if (identity->incarnation_chosen) /* for the request to join, which a cluster has accepted */
+    /* Only a joining node has an incarnation already: the one that its cluster has accepted. */
+    if (identity->incarnation_chosen)
         err = marker_create(path, JOINING_FILE, message);
     else
         random_bytes(identity->incarnation, INCARNATION_SIZE);

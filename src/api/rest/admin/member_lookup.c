@@ -5,6 +5,8 @@
  * that could mean several members is refused, because a guess could remove the wrong one. */
 #include "member_lookup.h"
 
+#include "../../handlers.h"
+
 #include <holdfast/text.h>
 
 #include <inttypes.h>
@@ -68,14 +70,6 @@ static bool refuse_ambiguous(const struct matches *matches, struct slice text,
                        COUNTED(matches->n, "member"), list);
 }
 
-static bool has_member(const struct node_cluster *cluster, raft_id id)
-{
-    for (uint32_t i = 0; i < cluster->n; i++)
-        if (cluster->at[i].id == id)
-            return true;
-    return false;
-}
-
 /* A member's id takes precedence over a name that looks like it, so that an id always works. */
 bool member_lookup(const struct node_cluster *cluster, const struct member_query *query,
                    raft_id *out, struct problem *problem)
@@ -83,7 +77,7 @@ bool member_lookup(const struct node_cluster *cluster, const struct member_query
     raft_id id;
     bool is_id = text_read_id(query->text, &id) && id != 0;
     struct matches matches = find_matches(cluster, query);
-    if (is_id && (matches.n == 0 || has_member(cluster, id))) {
+    if (is_id && (matches.n == 0 || info_find_member(cluster, id) != NULL)) {
         *out = id;
         return true;
     }
