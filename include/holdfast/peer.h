@@ -70,6 +70,7 @@ struct standing {
     unsigned char key[DIRECTORY_KEY_SIZE]; /* the data directory's secret */
     raft_term term;
     raft_index commit;
+    bool has_had_leader; /* at some time since this process started */
 };
 
 /* The network's calls to its node, all on the loop thread. */

@@ -128,6 +128,7 @@ static bool get_standing(void *arg, struct standing *out)
     const struct node *node = arg;
     out->term = node->term;
     out->commit = node->commit;
+    out->has_had_leader = node->leader != 0 || node->leader_lost_ms != 0;
     return receipt_directory_key(node, out->key);
 }
 

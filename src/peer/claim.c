@@ -9,8 +9,9 @@ enum { FIELD_SIZE = sizeof(uint64_t), FIELDS = CLAIM_SIZE / FIELD_SIZE };
 
 void claim_encode(const struct claim *claim, unsigned char out[CLAIM_SIZE])
 {
-    const uint64_t fields[FIELDS] = { claim->process, claim->started_ms, claim->term,
-                                      claim->commit,  claim->rival,      claim->signature };
+    const uint64_t fields[FIELDS] = { claim->process,  claim->started_ms, claim->has_acted,
+                                      claim->term,     claim->commit,     claim->rival,
+                                      claim->signature };
     for (size_t i = 0; i < FIELDS; i++)
         little_endian_put(out + i * FIELD_SIZE, fields[i], FIELD_SIZE);
 }
@@ -22,10 +23,11 @@ struct claim claim_decode(const unsigned char bytes[CLAIM_SIZE])
         fields[i] = little_endian_get(bytes + i * FIELD_SIZE, FIELD_SIZE);
     return (struct claim){ .process = fields[0],
                            .started_ms = fields[1],
-                           .term = fields[2],
-                           .commit = fields[3],
-                           .rival = fields[4],
-                           .signature = fields[5] };
+                           .has_acted = fields[2],
+                           .term = fields[3],
+                           .commit = fields[4],
+                           .rival = fields[5],
+                           .signature = fields[6] };
 }
 
 void claim_format(const struct claim *claim, char out[CLAIM_TEXT_SIZE])
@@ -71,6 +73,8 @@ bool claim_proves_copy(const struct claim *claim, const unsigned char key[DIRECT
 
 bool claim_outranks(const struct claim *a, const struct claim *b)
 {
+    if (a->has_acted != b->has_acted)
+        return a->has_acted > b->has_acted;
     if (a->term != b->term)
         return a->term > b->term;
     if (a->commit != b->commit)

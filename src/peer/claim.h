@@ -22,6 +22,8 @@
 struct claim {
     uint64_t process;    /* the signer's random number; 0: there is no claim */
     uint64_t started_ms; /* the signer's wall clock at its start */
+    /* 1 once the signer has acted as the member: it may send frames, and has had a leader. */
+    uint64_t has_acted;
     raft_term term;
     raft_index commit;
     uint64_t rival; /* the number of the process that the claim is meant for */
@@ -29,7 +31,7 @@ struct claim {
 };
 
 enum {
-    CLAIM_SIZE = 6 * sizeof(uint64_t),
+    CLAIM_SIZE = 7 * sizeof(uint64_t),
     CLAIM_TEXT_SIZE = 2 * CLAIM_SIZE + 1, /* hexadecimal digits, and a NUL */
 };
 
@@ -38,8 +40,10 @@ void claim_sign(struct claim *claim, const unsigned char key[DIRECTORY_KEY_SIZE]
 /* Whether `claim` was signed with `key`, by another process, and for the process `own`. */
 bool claim_proves_copy(const struct claim *claim, const unsigned char key[DIRECTORY_KEY_SIZE],
                        uint64_t own);
-/* The process that has seen more of the cluster's history ranks higher, because the other one lacks
- * promises that were made in the member's name.  On a tie, the older process ranks higher. */
+/* A process that has acted as the member ranks above one that has not, whose term and clock prove
+ * nothing: the copy of a sole voter elects itself, and a cloned machine may have an old clock.
+ * Otherwise the process that has seen more of the cluster's history ranks higher, because the other
+ * one lacks promises that were made in the member's name.  On a tie, the older process does. */
 bool claim_outranks(const struct claim *a, const struct claim *b);
 
 void claim_encode(const struct claim *claim, unsigned char out[CLAIM_SIZE]);

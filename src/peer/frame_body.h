@@ -50,7 +50,6 @@ struct endpoint {
     struct network_events events;
     bool started; /* `events` is valid, and links may connect */
     uint64_t started_ms;
-    bool may_send;               /* the hold after the start is over (start_hold.h) */
     struct event *iteration_end; /* activated manually */
     uint64_t refusal_logged_ms;
     struct streams streams; /* from other nodes (inbound.c) */

@@ -714,7 +714,7 @@ void link_flush(struct link *link)
     bool must_greet = link->lane == LANE_CONTROL && link->to->contests_this_process;
     if (link->state == LINK_CLOSED && (link->queue.n > 0 || is_on_trial(link) || must_greet)) {
         connect_link(link);
-    } else if (link->state == LINK_OPEN && link->queue.n > 0 && link->endpoint->may_send) {
+    } else if (link->state == LINK_OPEN && link->queue.n > 0 && link->endpoint->own.may_send) {
         struct timeval delay = { link->linger_ms / 1000, link->linger_ms % 1000 * 1000 };
         if (link->linger_ms == 0 || link->urgent || link->queue.bytes >= LINGER_BYTES)
             send_queued(link);

@@ -18,6 +18,7 @@ static struct claim unsigned_claim(const struct own_claim *own, const struct sta
 {
     return (struct claim){ .process = own->process,
                            .started_ms = own->started_ms,
+                           .has_acted = own->may_send && standing->has_had_leader,
                            .term = standing->term,
                            .commit = standing->commit,
                            .rival = rival };

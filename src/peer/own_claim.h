@@ -10,6 +10,7 @@
 struct own_claim {
     uint64_t process; /* the random number of this process; never 0 */
     uint64_t started_ms;
+    bool may_send;  /* the hold after the start is over (start_hold.h) */
     uint64_t rival; /* the latest proven copy that this process outranks; 0: none */
 };
 

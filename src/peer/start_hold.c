@@ -35,9 +35,9 @@ static bool must_hold(const struct endpoint *endpoint, const struct peer_table *
 
 void start_hold_check(struct endpoint *endpoint, const struct peer_table *peers)
 {
-    if (!endpoint->started || endpoint->may_send)
+    if (!endpoint->started || endpoint->own.may_send)
         return;
-    endpoint->may_send = !must_hold(endpoint, peers);
-    if (!endpoint->may_send)
+    endpoint->own.may_send = !must_hold(endpoint, peers);
+    if (!endpoint->own.may_send)
         event_add(endpoint->iteration_end, &(struct timeval){ .tv_usec = CHECK_MS * 1000 });
 }

@@ -12,7 +12,8 @@
 
 #include "peer_table.h"
 
-/* Sets `endpoint->may_send` once the hold is over, and until then keeps a timer for this check. */
+/* Sets `endpoint->own.may_send` once the hold is over, and until then keeps a timer for this check.
+ */
 void start_hold_check(struct endpoint *endpoint, const struct peer_table *peers);
 
 #endif

@@ -177,6 +177,20 @@ START_TEST(the_process_that_has_seen_more_of_the_log_stays)
 }
 END_TEST
 
+START_TEST(a_process_that_is_still_held_never_displaces_one_that_has_acted)
+{
+    start_original(PLACES[_i].original);
+    original.standing.has_had_leader = true;
+    start(&copy, PLACES[_i].copy);
+    copy.standing.has_had_leader = true;
+    copy.standing.term++;
+    copy.transport->endpoint.own.started_ms = 1; /* its clock is behind */
+    dial(&copy, member);
+    ck_assert(tool_wait(base, is_decided, NULL, WAIT_MS));
+    ck_assert_uint_eq(original.outranked, 0);
+}
+END_TEST
+
 static bool has_reached_other_member(void *arg)
 {
     (void)arg;
@@ -273,6 +287,7 @@ END_TEST
 START_TEST(of_two_claims_exactly_one_ranks_higher)
 {
     const struct claim descending[] = {
+        { .has_acted = 1, .term = 1, .commit = 1, .started_ms = 9, .process = 9 },
         { .term = 2, .commit = 1, .started_ms = 9, .process = 9 },
         { .term = 1, .commit = 3, .started_ms = 9, .process = 9 },
         { .term = 1, .commit = 2, .started_ms = 1, .process = 9 },
@@ -296,6 +311,7 @@ int main(void)
     tcase_add_loop_test(tcase, a_copy_stops_and_exchanges_no_frame_with_any_member, 0, N_PLACES);
     tcase_add_test(tcase, a_copy_that_cannot_dial_stops_too);
     tcase_add_loop_test(tcase, the_process_that_has_seen_more_of_the_log_stays, 0, N_PLACES);
+    tcase_add_loop_test(tcase, a_process_that_is_still_held_never_displaces_one_that_has_acted, 0, N_PLACES);
     tcase_add_loop_test(tcase, members_that_have_chosen_differently_stop_only_one_process, 0, 2);
     tcase_add_test(tcase, a_process_with_another_key_is_refused_and_stops_nothing);
     tcase_add_test(tcase, a_restart_is_admitted_although_the_old_stream_still_delivers);

@@ -7,7 +7,7 @@ import unittest
 
 from support.cluster import PATIENCE, PATIENT, Cluster, Node, ask, main, wait_for
 from support.disk_faults import block
-from support.members import lead, settle
+from support.members import Joiner, lead, settle
 
 REFUSED = 77
 
@@ -73,6 +73,21 @@ class Copies(unittest.TestCase):
                 self.expect_stop(start_copy())
             self.assertEqual(cut_off.status()["term"], term, "the copy has taken part in an election")
             self.assertEqual(ask(first, "GET", f"/kv/{original.name}").status, 200)
+
+    def test_a_copy_of_the_only_voter_stops_although_it_elects_itself(self):
+        with Cluster(1) as cluster:
+            original = cluster.wait_ready()
+            flags = original.flags()
+            original.flags = lambda: flags
+            cluster.nodes.append(Joiner(cluster, "learner", "--learner").start())
+            self.check_serves(cluster.nodes[1])
+            self.assertEqual(original.stop(), 0)
+            start_copy = self.copy_of(original, keeps_address=False)
+            self.check_serves(original.start())
+            self.check_serves(cluster.nodes[1])
+            for _ in range(3): # each start raises the term in the copy's directory
+                self.expect_stop(start_copy())
+            self.check_serves(original)
 
     def test_an_original_that_was_suspended_gives_way_to_the_copy_that_has_replaced_it(self):
         with Cluster(3, environment=PATIENT) as cluster:
