@@ -66,6 +66,8 @@ typedef void http_client_fn(void *arg, const struct http_client_response *respon
 struct http_client *http_client_start(struct event_base *base,
                                       const struct http_client_request *request,
                                       http_client_fn *done, void *arg);
+/* Whether the TCP connection is established.  The client must not have called back yet. */
+bool http_client_is_connected(const struct http_client *client);
 /* Frees a client that has not called back yet.  NULL is fine. */
 void http_client_cancel(struct http_client *client);
 

@@ -4,18 +4,23 @@
 #include <holdfast/clock.h>
 
 enum {
-    /* A greeting needs three round trips with TLS, so this covers members on other continents.  A
-     * start is delayed this long if a member's machine is down and does not answer at all. */
-    FIRST_ANSWER_MS = 500,
+    /* Time for one round trip to a member on another continent.  A start is delayed this long if a
+     * member's machine is down and does not answer at all. */
+    CONNECT_MS = 500,
+    /* A greeting needs up to four round trips with TLS.  A start is delayed this long if a member
+     * accepts the connection, but hangs. */
+    FIRST_ANSWER_MS = 4 * CONNECT_MS,
     CHECK_MS = 50,
 };
 
-static bool awaits_first_answer(const struct peer_links *peer)
+static bool awaits_first_answer(const struct peer_links *peer, uint64_t age_ms)
 {
     const struct link *control = &peer->links[LANE_CONTROL];
     bool is_greeting = control->state == LINK_CONNECTING ||
                        (control->state == LINK_CLOSED && control->queue.n > 0);
-    return is_greeting && !peer->address.was_greeted;
+    bool is_connected = control->greeting != NULL && http_client_is_connected(control->greeting);
+    return is_greeting && !peer->address.was_greeted &&
+           age_ms < (is_connected ? FIRST_ANSWER_MS : CONNECT_MS);
 }
 
 static bool must_hold(const struct endpoint *endpoint, const struct peer_table *peers)
@@ -26,7 +31,7 @@ static bool must_hold(const struct endpoint *endpoint, const struct peer_table *
     uint64_t contest_ms = 2 * (uint64_t)endpoint->config.response_timeout_ms;
     for (uint32_t i = 0; i < peers->n; i++) {
         const struct peer_links *peer = peers->at[i];
-        if ((age_ms < FIRST_ANSWER_MS && awaits_first_answer(peer)) ||
+        if (awaits_first_answer(peer, age_ms) ||
             (age_ms < contest_ms && peer->address.contests_this_process))
             return true;
     }

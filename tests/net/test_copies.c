@@ -149,6 +149,23 @@ START_TEST(a_copy_stops_and_exchanges_no_frame_with_any_member)
 }
 END_TEST
 
+/* The test plays a distant member, which has accepted the connection and has not answered yet. */
+START_TEST(the_hold_waits_longer_for_a_member_that_has_accepted_the_connection)
+{
+    enum { WAIT_FOR_CONNECTION_MS = 500 };
+    ck_assert_int_eq(listen(reserved, 1), 0);
+    start(&copy, ELSEWHERE);
+    struct endpoint *endpoint = &copy.transport->endpoint;
+    endpoint->config.response_timeout_ms = WAIT_MS;
+    set_peer_address(&copy, member, "127.0.0.1", address_port);
+    dial(&copy, other_member);
+    exchange_for(WAIT_FOR_CONNECTION_MS + 100);
+    bool is_test_late = clock_monotonic_ms() >= endpoint->started_ms + 4 * WAIT_FOR_CONNECTION_MS;
+    ck_assert(other_member->frames == 0 || is_test_late);
+    WAIT(other_member->frames, 1); /* a member that hangs does not prevent the start */
+}
+END_TEST
+
 START_TEST(a_copy_that_cannot_dial_stops_too)
 {
     start_original(BEHIND_NAT);
@@ -309,6 +326,7 @@ int main(void)
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, a_copy_stops_and_exchanges_no_frame_with_any_member, 0, N_PLACES);
+    tcase_add_test(tcase, the_hold_waits_longer_for_a_member_that_has_accepted_the_connection);
     tcase_add_test(tcase, a_copy_that_cannot_dial_stops_too);
     tcase_add_loop_test(tcase, the_process_that_has_seen_more_of_the_log_stays, 0, N_PLACES);
     tcase_add_loop_test(tcase, a_process_that_is_still_held_never_displaces_one_that_has_acted, 0, N_PLACES);
