@@ -26,8 +26,8 @@
 enum {
     WRITE_MAX = 64 * 1024, /* bytes per write; scattered buffers are copied together */
     /* Reads from the socket in one call of tls_read; a record takes two.  OpenSSL itself goes on
-     * for as long as records without application data arrive, such as key updates, or a hello that
-     * is cut into single bytes.  So a fast sender could keep the thread for any time. */
+     * for as long as records without application data arrive, such as a hello that is cut into
+     * single bytes.  So a fast sender could keep the thread for any time. */
     SOCKET_READS_MAX = 32,
 };
 
@@ -57,6 +57,8 @@ struct bufferevent *tls_accept(struct tls *tls, struct event_base *base)
 {
     SSL *ssl = new_connection(tls, true);
     SSL_set_accept_state(ssl);
+    /* A key update costs the server as much as a request does, so each one ends a tls_read. */
+    SSL_clear_mode(ssl, SSL_MODE_AUTO_RETRY);
     /* Declared open, so that libevent leaves the handshake to tls_read. */
     return new_bufferevent(base, ssl, 0, BUFFEREVENT_SSL_OPEN);
 }

@@ -14,6 +14,7 @@
 #include <event2/buffer.h>
 #include <event2/bufferevent.h>
 #include <event2/event.h>
+#include <openssl/ssl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/ioctl.h>
@@ -525,6 +526,44 @@ START_TEST(a_hello_in_tiny_records_is_read_in_steps)
 }
 END_TEST
 
+/* A key update has 27 bytes, and makes the server derive keys. */
+START_TEST(one_read_takes_one_key_update)
+{
+    enum { UPDATES = 20 };
+    static unsigned char buffer[TLS_RECORD_MAX];
+    struct tls_files files = { .certificate = path("node.crt"), .key = path("node.key") };
+    int pair[2], sent, unread;
+    open_server(&files);
+    ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, pair), 0);
+    struct bufferevent *bev = tls_accept(tls, base);
+    bufferevent_setfd(bev, pair[0]);
+    SSL_CTX *context = SSL_CTX_new(TLS_client_method());
+    SSL *client = SSL_new(context);
+    SSL_set_fd(client, pair[1]);
+    while (!tls_is_open(bev)) {
+        (void)SSL_connect(client);
+        ck_assert_int_eq(tls_read(bev, buffer).status, TLS_INPUT_NEEDS_READ);
+    }
+    for (int i = 0; i < UPDATES; i++)
+        ck_assert(SSL_key_update(client, SSL_KEY_UPDATE_REQUESTED) && SSL_do_handshake(client) == 1);
+    ck_assert_int_eq(ioctl(pair[0], FIONREAD, &sent), 0);
+    for (int before = sent; before > 0; before = unread) {
+        ck_assert_int_eq(tls_read(bev, buffer).status, TLS_INPUT_NEEDS_READ);
+        ck_assert_int_eq(ioctl(pair[0], FIONREAD, &unread), 0);
+        ck_assert_int_le(before - unread, sent / UPDATES);
+    }
+    ck_assert_int_eq(SSL_write(client, "data", 4), 4);
+    struct tls_input input = tls_read(bev, buffer);
+    if (input.status == TLS_INPUT_NEEDS_READ) /* that call has sent the server's own update */
+        input = tls_read(bev, buffer);
+    ck_assert_uint_eq(input.size, 4);
+    SSL_free(client);
+    SSL_CTX_free(context);
+    bufferevent_free(bev);
+    close(pair[1]);
+}
+END_TEST
+
 /* The server's certificates do not fit into the sockets' buffers, so it must wait to write. */
 START_TEST(a_handshake_continues_when_the_socket_has_room_again)
 {
@@ -562,6 +601,7 @@ int main(void)
         plain_http_on_a_tls_port_gets_a_readable_error,
         a_handshake_has_a_deadline,
         a_hello_in_tiny_records_is_read_in_steps,
+        one_read_takes_one_key_update,
         a_handshake_continues_when_the_socket_has_room_again,
     };
     Suite *suite = suite_create("tls");
