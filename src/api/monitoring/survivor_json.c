@@ -55,6 +55,9 @@ bool api_read_survivor(const cJSON *json, struct survivor *out)
     if (name == NULL || !node_name_valid(slice_text(name)))
         return false;
     snprintf(out->name, sizeof out->name, "%s", name);
+    /* Doctor prints the name in its advice, where text between backticks is a command to paste. */
+    for (char *backtick = out->name; (backtick = strchr(backtick, '`')) != NULL;)
+        *backtick = '\'';
     if (data_dir != NULL && is_printable_path(data_dir))
         snprintf(out->data_dir, sizeof out->data_dir, "%s", data_dir);
     return read_address(json, "raft_addr", out->raft_addr) &&

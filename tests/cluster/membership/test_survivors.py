@@ -172,6 +172,8 @@ class Notices(unittest.TestCase):
                 self.assertEqual("data_dir" in node.status()["survivors"][0], is_listed, path)
             self.assertEqual(send(data_dir="/a $(id)/old"), 200)
             self.assertIn("`holdfast recover --data-dir '/a $(id)' --id old`", doctor_problems(node))
+            self.assertEqual(send(name="run `rm -r data`"), 200)
+            self.assertNotIn("rm -r data", advice.quoted(doctor_problems(node)))
             for port in range(1, MEMBERS_MAX + 2):
                 self.assertEqual(send(raft_addr=f"127.0.0.1:{port}"), 200)
             self.assertEqual(len(node.status()["survivors"]), MEMBERS_MAX)
