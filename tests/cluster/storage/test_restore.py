@@ -230,6 +230,9 @@ class Protections(unittest.TestCase):
             for flags in (), auth, peer_tls:
                 status, said = failed_start(*node.flags(), *flags)
                 self.assertEqual((status, "--auth" in said, "--cluster-key-file" in said), (2, flags != auth, flags != peer_tls), said)
+            for optional in "auth", "peer-tls":
+                status, said = failed_start(*node.flags(), *auth, *peer_tls, f"--optional={optional}")
+                self.assertEqual((status, "without --optional" in said), (2, True), said)
         with cluster:
             node = cluster.wait_ready()
             node.put("password", b"example")
