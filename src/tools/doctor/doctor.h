@@ -109,6 +109,7 @@ struct observed_node {
     char id[20], name[NODE_NAME_MAX + 1], cluster[20], state[16], leader[20], digest[20],
         version[32], alarms[128];
     char newer_cluster_at[ADDRESS_MAX + 1], other_cluster_at[ADDRESS_MAX + 1]; /* alarm split */
+    bool is_fenced;                    /* because of the cluster at `newer_cluster_at` */
     bool knows_survivors, is_survivor; /* of an earlier cluster; observed_cluster lists them */
     struct raft_position last;         /* the end of its log */
     struct lineage lineage;
@@ -220,6 +221,9 @@ bool doctor_check_split(struct report *report, const struct observed_cluster *cl
                         const struct observed_node *foreign, const struct observed_node *successor);
 /* Reports a second cluster that the nodes know of, even if it does not respond here. */
 void doctor_check_split_alarms(struct report *report, const struct observed_cluster *cluster);
+/* Reports the fence if the cluster has fenced members and no leader.  True: it did, and the usual
+ * advice for a missing leader would be wrong, because a fenced member runs but does not vote. */
+bool doctor_check_fenced_cluster(struct report *report, const struct observed_cluster *cluster);
 /* Reports the survivors of an earlier cluster.  True: the finding explains why the members refuse
  * each other, and findings about single members would mix up the two clusters. */
 bool doctor_check_survivors(struct report *report, const struct observed_cluster *cluster);

@@ -140,6 +140,9 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
         out->lineage = (struct lineage){ .origin = strtoull(out->cluster, NULL, 16) };
     copy_text(json, "newer_cluster_at", out->newer_cluster_at, sizeof out->newer_cluster_at);
     copy_text(json, "other_cluster_at", out->other_cluster_at, sizeof out->other_cluster_at);
+    char obstacles[256] = "";
+    join_texts(tree_get(json, "not_ready"), ",", obstacles, sizeof obstacles);
+    out->is_fenced = strstr(obstacles, "fenced") != NULL;
     copy_text(json, "state", out->state, sizeof out->state);
     copy_text(json, "leader", out->leader, sizeof out->leader);
     copy_text(json, "digest", out->digest, sizeof out->digest);

@@ -690,7 +690,7 @@ static void check_backup(struct report *report, const struct observed_cluster *c
 
 void doctor_diagnose(struct report *report, const struct observed_cluster *cluster)
 {
-    if (doctor_check_survivors(report, cluster)) {
+    if (doctor_check_survivors(report, cluster) || doctor_check_fenced_cluster(report, cluster)) {
         doctor_check_nodes(report, cluster);
         return;
     }

@@ -2,12 +2,13 @@
  * Neither terms nor revisions say whose data matters, so the advice prefers neither. */
 #include "doctor.h"
 
-/* The first node of this cluster that knows a leader, or NULL. */
+/* The first node of this cluster that knows a leader and is not fenced, or NULL. */
 static const struct observed_node *find_serving(const struct observed_cluster *all, const char *id)
 {
     for (uint32_t i = 0; i < all->n_nodes; i++) {
         const struct observed_node *node = &all->nodes[i];
-        if (node->responds && node->leader[0] != '\0' && strcmp(node->cluster, id) == 0)
+        if (node->responds && node->leader[0] != '\0' && !node->is_fenced &&
+            strcmp(node->cluster, id) == 0)
             return node;
     }
     return NULL;
@@ -39,14 +40,15 @@ bool doctor_check_split(struct report *report, const struct observed_cluster *cl
     return true;
 }
 
-static void report_newer(struct report *report, const struct observed_node *node)
+static void report_newer(struct report *report, const struct observed_node *node,
+                         const char *endpoint)
 {
     char todo[2 * ADDRESS_MAX + HOLDFAST_URL_MAX + 400];
     snprintf(todo, sizeof todo,
              "send all clients to one of them; to keep the old one, stop the node at %s, and run "
              "`holdfast member remove %s --endpoints=%s`; to keep the newer "
              "one, stop all members of the old one, and join them to it",
-             node->newer_cluster_at, node->newer_cluster_at, node->url);
+             node->newer_cluster_at, node->newer_cluster_at, endpoint);
     problem(report, node->name, todo,
             "alarm split: a cluster that was recovered or restored from its own runs at %s, and "
             "may accept other writes",
@@ -64,6 +66,52 @@ static void report_other(struct report *report, const struct observed_node *node
             node->other_cluster_at);
 }
 
+/* One finding for all fenced nodes of the cluster with this id.  False: none of them is fenced. */
+static bool report_fence(struct report *report, const struct observed_cluster *all, const char *id)
+{
+    char names[HOLDFAST_NODES_MAX * (NODE_NAME_MAX + 2)] = "", todo[2 * ADDRESS_MAX + 600];
+    const char *newer_at = NULL;
+    for (uint32_t i = 0; i < all->n_nodes; i++) {
+        const struct observed_node *node = &all->nodes[i];
+        if (node->is_fenced && strcmp(node->cluster, id) == 0) {
+            text_append(names, sizeof names, ", ", node->name);
+            newer_at = node->newer_cluster_at;
+        }
+    }
+    if (newer_at == NULL)
+        return false;
+    snprintf(todo, sizeof todo,
+             "to keep the newer cluster, stop each fenced node, move its data directory aside, and "
+             "start it with --join=%s instead of --peers; to go back to the old cluster, which "
+             "lacks the newer one's writes, stop all nodes of the newer one, then stop each fenced "
+             "node, run holdfast resume with its flags, and start it again; each fenced node's log "
+             "has both commands",
+             newer_at);
+    problem(report, "cluster", todo,
+            "alarm split: the old cluster has no leader, and its members that have found a "
+            "recovered or restored one at %s are fenced, so they neither vote nor serve: %s",
+            newer_at, names);
+    return true;
+}
+
+bool doctor_check_fenced_cluster(struct report *report, const struct observed_cluster *cluster)
+{
+    return !cluster->from_leader && find_serving(cluster, cluster->id) == NULL &&
+           report_fence(report, cluster, cluster->id);
+}
+
+/* `old` has found a newer cluster.  Removing the newer cluster's node from the old cluster needs a
+ * leader there, so that advice names a node which has one. */
+static void report_old_side(struct report *report, const struct observed_cluster *all,
+                            const struct observed_node *old)
+{
+    const struct observed_node *serving = find_serving(all, old->cluster);
+    if (serving != NULL)
+        report_newer(report, old, serving->url);
+    else if (!report_fence(report, all, old->cluster))
+        report_newer(report, old, old->url);
+}
+
 /* The old side has the more exact report. */
 void doctor_check_split_alarms(struct report *report, const struct observed_cluster *cluster)
 {
@@ -76,7 +124,7 @@ void doctor_check_split_alarms(struct report *report, const struct observed_clus
         sees_both |= node->responds && strcmp(node->cluster, cluster->id) != 0;
     }
     if (old != NULL)
-        report_newer(report, old);
+        report_old_side(report, cluster, old);
     else if (new != NULL && !sees_both)
         report_other(report, new);
 }

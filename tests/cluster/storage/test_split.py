@@ -51,6 +51,13 @@ class Split(unittest.TestCase):
             self.assertIn("this node is fenced", node.log())
             self.assertEqual(node.stop(), 0)
 
+    def expect_fence_is_explained(self, fenced):
+        """Returns the problems that doctor reports."""
+        problems = doctor_problems(fenced[0])
+        self.assertRegex(problems, "are fenced, .*--join=.*holdfast resume")
+        self.assertNotIn("member remove", problems, "that needs a leader")
+        return problems
+
     def test_the_witness_remembers_the_recovery_and_its_fence_can_be_ended(self):
         with Cluster(2, witness=True, environment=STABLE_LEADER) as cluster:
             (lost, survivor), witness = wait_redundant(cluster), cluster.witness
@@ -82,7 +89,13 @@ class Split(unittest.TestCase):
             for node in cluster.nodes:
                 node.kill()
             restore(survivor, file)
-            self.expect_fence(*[node.start() for node in old])
+            for node in [node.start() for node in old]:
+                wait_fenced(node)
+            self.expect_fence_is_explained(old)
+            survivor.stop() # as the way back begins
+            self.assertEqual(self.expect_fence_is_explained(old).count("\n"), 1, "no advice to start more voters")
+            start_alone(survivor)
+            self.expect_fence(*old)
             for node in old:
                 node.launch(advice.shell(advice.logged(node)[-2]))
             wait_members(cluster, [node.name for node in cluster.nodes], 60)
