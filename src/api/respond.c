@@ -634,6 +634,11 @@ void call_fail_op(struct call *call)
                     "use the root token; if there is none, restart this node with "
                     "--root-token-file=FILE",
                     "this node has no leader, and may be too far behind to verify this identity");
+    /* Unlike an election, such an obstacle may need an operator, and it stops stale reads too. */
+    if (op->err == ERR_NO_LEADER && fault != NULL && fault->refusal == op->err)
+        problem_set(&problem, op->err,
+                    "ask another node; holdfast doctor and this node's log say what to do", "%s",
+                    fault->why);
     uint64_t waited_ms = (call_now_us(call) - call->started_us) / 1000;
     if (op->err == ERR_TIMEOUT && op_is_write(op) && op->outcome == OUTCOME_UNKNOWN)
         problem_set(&problem, op->err, "",

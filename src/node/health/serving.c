@@ -104,7 +104,8 @@ static const struct serving_rule {
       .closes = GATE_DATA | GATE_CLEANUP | GATE_IN_FLIGHT },
     { .applies = is_fenced,
       .obstacle = { "fenced", "node fenced",
-                    "this node has met a cluster that was recovered or restored from its own",
+                    "this node is fenced, because it has met a cluster that was recovered or "
+                    "restored from its own",
                     PART_NODE, .refusal = ERR_NO_LEADER, .is_waiting = true },
       .closes = GATE_CLIENT | GATE_MEMBER_CHANGE | GATE_DATA | GATE_CLEANUP | GATE_IN_FLIGHT },
     { .applies = is_disputed,

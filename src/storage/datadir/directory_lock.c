@@ -32,8 +32,8 @@ static enum err fail_locked(int fd, const char *path, char *message)
     if (pid != 0)
         snprintf(holder, sizeof holder, "process %ld", pid);
     return storage_fail(message, ERR_LOCKED,
-                        "the data directory %.300s is in use by %s; stop that process, or choose "
-                        "another --data-dir",
+                        "the data directory %.300s is in use by %s; stop that process first; a "
+                        "second node needs another --id or --data-dir",
                         path, holder);
 }
 

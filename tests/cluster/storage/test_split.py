@@ -56,6 +56,9 @@ class Split(unittest.TestCase):
         problems = doctor_problems(fenced[0])
         self.assertRegex(problems, "are fenced, .*--join=.*holdfast resume")
         self.assertNotIn("member remove", problems, "that needs a leader")
+        error = fenced[0].request("GET", "/kv/any?consistency=stale").json()["error"]
+        self.assertRegex(error["message"], "this node is fenced")
+        self.assertNotRegex(error["hint"], "try again|stale")
         return problems
 
     def test_the_witness_remembers_the_recovery_and_its_fence_can_be_ended(self):
@@ -74,7 +77,9 @@ class Split(unittest.TestCase):
             self.assertIn("this node is fenced", run("doctor", f"--data-dir={witness.data}").stdout)
             wait_for("it answers", lost.start().status)
             self.assertEqual(lost.request("POST", "/locks/primary?ttl=1m&timeout=200ms").code(), "no_leader")
-            self.assertEqual(run("resume", *lost.flags()).returncode, 2, "it is running")
+            running = run("resume", *lost.flags())
+            self.assertEqual(running.returncode, 2)
+            self.assertIn("stop that process first", running.stderr)
 
             resume = advice.logged(witness)[-1]
             self.assertRegex(advice.paste(resume).stdout, f"(?s)^resumed: .*{survivor.raft_addr}")
