@@ -525,16 +525,22 @@ static int find_cluster(struct process *process)
 static int check_former_data(struct process *process)
 {
     const struct options *options = &process->options;
-    char why[WHY_MAX];
+    char why[WHY_MAX], *give_up;
     if (!process->is_founder || options->witness)
         return EXIT_STATUS_OK;
-    enum err err = former_data_check(options, &process->config, why);
+    enum err err = former_data_check(options, &process->config, why, &give_up);
     if (err == OK)
         return EXIT_STATUS_OK;
-    if (err == ERR_LOCKED)
-        return postpone_start(why);
-    server_advise_joining(process);
-    return refuse_start(why);
+    /* An operator in a hurry pastes the first command, so giving up the data comes last. */
+    int status = err == ERR_LOCKED ? postpone_start(why) : refuse_start(why);
+    if (err != ERR_LOCKED)
+        server_advise_joining(process);
+    if (give_up != NULL)
+        log_error("only to give up the earlier data and create an empty cluster, run this and "
+                  "start the node again",
+                  "command=\"%s\"", give_up);
+    free(give_up);
+    return status;
 }
 
 static int open_all(struct process *process)

@@ -246,14 +246,14 @@ static char *remove_command(const char *path)
     return command;
 }
 
-static void log_how_to_start_empty(const struct search *search)
+/* NULL where only another --data-dir helps. */
+static char *command_to_start_empty(const struct search *search)
 {
+    if (search->trace == TRACE_ETCD || search->trace == TRACE_DATA_DIR_IS_NODE)
+        return NULL;
     bool is_marker =
         search->trace == TRACE_UNFINISHED_RESTORE || search->trace == TRACE_UNFINISHED_JOIN;
-    char *command = is_marker ? remove_command(search->path) : server_retire_command(search->path);
-    log_error("to give up that data and create an empty cluster, run this and start the node again",
-              "command=\"%s\"", command);
-    free(command);
+    return is_marker ? remove_command(search->path) : server_retire_command(search->path);
 }
 
 #define REFUSAL "this node does not create a new, empty cluster, because "
@@ -302,7 +302,8 @@ static void explain(const struct search *search, char *why)
         reject(why,
                REFUSAL "%.200s may be its former data directory (name %s, raft address %.80s); if "
                        "so, correct --data-dir and --id, or move it back to %.150s; if it is "
-                       "another node's, choose another --data-dir" OR_JOIN,
+                       "another node's, choose another --data-dir" OR_JOIN
+                       "; to get it from a backup, run holdfast restore",
                path, node->name[0] != '\0' ? node->name : "unknown",
                node->raft_addr[0] != '\0' ? node->raft_addr : "unknown", own_path);
         break;
@@ -312,7 +313,7 @@ static void explain(const struct search *search, char *why)
 }
 
 enum err former_data_check(const struct options *options, const struct node_config *config,
-                           char *why)
+                           char *why, char **give_up)
 {
     struct search search = { .options = options, .config = config };
     server_data_path(options, search.own_path, sizeof search.own_path);
@@ -323,7 +324,6 @@ enum err former_data_check(const struct options *options, const struct node_conf
     if (search.trace == TRACE_NONE)
         return OK;
     explain(&search, why);
-    if (search.trace != TRACE_ETCD && search.trace != TRACE_DATA_DIR_IS_NODE)
-        log_how_to_start_empty(&search); /* in those two cases only another --data-dir helps */
+    *give_up = command_to_start_empty(&search);
     return search.trace == TRACE_UNFINISHED_RESTORE ? ERR_LOCKED : ERR_FOREIGN;
 }

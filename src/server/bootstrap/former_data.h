@@ -16,9 +16,9 @@
 
 /* For a node that is about to create its data directory as one of the first members in `config`.
  * Changes nothing.  ERR_FOREIGN: something suggests data; ERR_LOCKED: a restore is unfinished, and
- * may still be running.  An error comes with a message in `why` (WHY_MAX bytes), and the command
- * that allows an empty cluster is logged. */
+ * may still be running.  An error comes with a message in `why` (WHY_MAX bytes).  `*give_up`
+ * then is the shell command that allows an empty cluster, which the caller frees, or NULL. */
 MUST_CHECK enum err former_data_check(const struct options *options,
-                                      const struct node_config *config, char *why);
+                                      const struct node_config *config, char *why, char **give_up);
 
 #endif

@@ -159,6 +159,7 @@ class Member(unittest.TestCase):
             os.rename(node.data, node.data + ".old")
             code, output = failed_start(*node.flags())
             self.assertEqual(code, 2, output)
+            self.assertRegex(output, "(?s)does not create.*holdfast restore.*--replace=.*give up", "the safe steps come first")
             node.launch(advice.shell(re.search('command="(holdfast server[^"]*)"', output)[1]))
             wait_for("it has the data", lambda: node.status() and node.get("precious").status == 200, 60)
 
