@@ -222,24 +222,33 @@ static enum flags_end find_config(int argc, char **argv, struct options *out, ch
     return end;
 }
 
-static int count_flag(int argc, char **argv, const char *name)
+/* Whether the arguments give this flag a value that replaces an earlier one.  An empty value is an
+ * explicit request to clear the list, and does not count. */
+static bool is_list_replaced(int argc, char **argv, const char *name)
 {
-    int n = 0;
+    bool has_entries = false;
     for (int i = 1; i < argc; i++) {
         const char *value;
         const struct flag *flag = flags_find(options_table, 0, argv[i], &value);
-        n += argv[i][0] == '-' && flag != NULL && strcmp(flag->name, name) == 0;
+        if (argv[i][0] != '-' || flag == NULL || strcmp(flag->name, name) != 0)
+            continue;
+        if (value == NULL)
+            value = i + 1 < argc ? argv[i + 1] : "";
+        if (has_entries && is_set(value))
+            return true;
+        has_entries = is_set(value);
     }
-    return n;
+    return false;
 }
 
 /* The last of a repeated flag counts.  For these lists that would silently drop the earlier
- * entries.  A wrong list of peers needs no such check, because the other nodes refuse it. */
+ * entries: with `peers`, two of three nodes could agree on a cluster without the third. */
 static bool check_repeated_lists(int argc, char **argv, char *why)
 {
-    static const char *const lists[] = { "http-listen", "allow-host", "allow-origin", "optional" };
+    static const char *const lists[] = { "peers",      "join",         "http-listen",
+                                         "allow-host", "allow-origin", "optional" };
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)
-        if (count_flag(argc, argv, lists[i]) > 1)
+        if (is_list_replaced(argc, argv, lists[i]))
             return reject(why, "--%s is repeated: give it once, with commas between its entries",
                           lists[i]);
     return true;

@@ -170,6 +170,10 @@ class Node:
         return self.cluster.environment
 
     def launch(self, command):
+        """A test's own --peers or --join replaces that of flags(): the program refuses a repeated list."""
+        for flag in "--peers=", "--join=":
+            earlier = [i for i, word in enumerate(command) if str(word).startswith(flag)][:-1]
+            command = [word for i, word in enumerate(command) if i not in earlier]
         with open(self.log_path, "ab") as log:
             self.process = Process([*self.inside, *self.cluster.wrapper, *command], stdout=log, stderr=log,
                                    stdin=subprocess.DEVNULL, env={**os.environ, **self.environment()})
