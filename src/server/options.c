@@ -5,6 +5,7 @@
 #include <holdfast/etcd_settings.h>
 #include <holdfast/options.h>
 #include <holdfast/settings.h>
+#include <holdfast/tls.h>
 
 #include <ctype.h>
 #include <sched.h>
@@ -146,6 +147,9 @@ static bool check_effect(const struct options *out, char *why)
     if (out->degraded_after_ms > 0 && out->degraded_after_ms < DEGRADED_AFTER_MIN_MS)
         return reject(why, "degraded-after must be at least %dms, or 0 for never",
                       DEGRADED_AFTER_MIN_MS);
+    if (out->tls_min_version != TLS_MIN_SYSTEM && !is_set(out->tls_cert))
+        return reject(why, "tls-min-version does not turn TLS on: add tls-cert and tls-key, or "
+                           "remove tls-min-version");
     if (out->trace_per_million > 0 && !is_set(out->trace_url))
         return reject(why, "trace-rate has no effect without trace-collector: add that, or remove "
                            "trace-rate");

@@ -105,11 +105,15 @@ static bool read_optional(const struct flag *flag, const char *text, void *at, c
     return true;
 }
 
-/* etcd has an option of the same name, so its spelling, such as TLS1.3, is accepted too. */
+/* Also accepts etcd's spelling, TLS1.3, and that of openssl.cnf, TLSv1.3. */
 static bool read_tls_version(const struct flag *flag, const char *text, void *at, char *why)
 {
     int *out = at;
-    const char *number = strncmp(text, "TLS", strlen("TLS")) == 0 ? text + strlen("TLS") : text;
+    const char *number = text;
+    if (strncmp(text, "TLSv", strlen("TLSv")) == 0)
+        number += strlen("TLSv");
+    else if (strncmp(text, "TLS", strlen("TLS")) == 0)
+        number += strlen("TLS");
     (void)flag;
     if (strcmp(text, "system") == 0)
         *out = TLS_MIN_SYSTEM;

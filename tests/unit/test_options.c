@@ -121,6 +121,8 @@ START_TEST(values_that_would_be_capped_or_ignored_are_refused)
     ck_refused("at least 1000ms, or 0", "--degraded-after=999ms", NULL);
     ck_assert_msg(load("--trace-rate=1", "--trace-collector=http://a", NULL), "%s", why);
     ck_refused("without trace-collector", "--trace-rate=1", NULL);
+    ck_assert_msg(load("--tls-min-version=TLSv1.3", "--tls-cert=a", "--tls-key=b", NULL), "%s", why);
+    ck_refused("does not turn TLS on", "--tls-min-version=1.3", NULL);
     ck_refused("--peers is repeated", "--peers=a:1", "--peers=b:1", NULL);
     ck_refused("--join is repeated", "--join", "a:1", "-join", "b:1", NULL);
     ck_assert_msg(load("--peers=a:1", "--peers=", "--peers=b:1", NULL), "%s", why);
