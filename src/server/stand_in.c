@@ -30,6 +30,7 @@ struct stand_in {
     const char *why;
     struct event_base *base;
     struct http_server *client_port, *plain_port; /* NULL: not listening */
+    bool has_warned;                              /* that it cannot listen on one of these ports */
     struct event *watchdog_timer, *stop_event;
     int stop_pipe[2]; /* the thread ends when the writing end is closed */
     pthread_t thread;
@@ -85,6 +86,7 @@ static struct http_server *listen_on(struct stand_in *stand_in, const char *addr
         OK)
         return server;
     log_warn("cannot answer probes for now", "why=\"%s\"", message);
+    stand_in->has_warned = true;
     return NULL;
 }
 
@@ -136,6 +138,8 @@ void stand_in_stop(struct stand_in *stand_in)
         return;
     close(stand_in->stop_pipe[1]);
     pthread_join(stand_in->thread, NULL);
+    if (stand_in->has_warned)
+        log_info("the wait during which probes were not answered has ended", "");
     http_server_free(stand_in->client_port);
     http_server_free(stand_in->plain_port);
     event_free(stand_in->watchdog_timer);

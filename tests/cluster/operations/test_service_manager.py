@@ -8,7 +8,7 @@ import tempfile
 import time
 import unittest
 
-from support.cluster import PROGRAM, Cluster, main, wait_for
+from support.cluster import PATIENCE, PROGRAM, Cluster, main, wait_for
 
 
 class Service(unittest.TestCase):
@@ -105,6 +105,17 @@ class Service(unittest.TestCase):
             refusal = node.put("key", b"x" * 1000000)
             self.assertEqual((refusal.status, refusal.code(), refusal.outcome()), (503, "shutting_down", "not_applied"))
             node.kill()
+
+    def test_the_end_of_a_wait_without_answers_to_probes_is_logged(self):
+        cluster = Cluster(2)
+        self.addCleanup(cluster.close_and_check_logs)
+        node, founder = cluster.nodes
+        # Each address is free when the node checks it, but the second listener cannot have the port too.
+        node.start("--peers=", f"--join={founder.raft_addr}", f"--http-plain={node.http_addr}")
+        wait_for("the warning", lambda: "cannot answer probes for now" in node.log())
+        founder.start("--peers=")
+        self.assertEqual(node.process.wait(60 * PATIENCE), 75, "it has joined, and now needs both ports")
+        self.assertIn("probes were not answered has ended", node.log())
 
 
 if __name__ == "__main__":
