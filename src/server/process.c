@@ -604,7 +604,7 @@ static void warn_if_map_is_larger(const char *option, uint64_t asked_bytes, uint
 {
     if (asked_bytes > 0 && map_bytes > asked_bytes)
         log_warn("a file is already larger than its limit, so its present size is the limit",
-                 "option=%s asked=%" PRIu64 " limit=%" PRIu64
+                 "option=%s asked_bytes=%" PRIu64 " limit_bytes=%" PRIu64
                  " advice=\"raise the option: this node may have no space for writes\"",
                  option, asked_bytes, map_bytes);
 }
