@@ -514,10 +514,12 @@ static int find_cluster(struct process *process)
 {
     if (!process->must_ask_id && !process->must_discover && !process->must_join)
         return EXIT_STATUS_OK;
+    exit_on_signal_begin();
     struct stand_in *stand_in = stand_in_start(&process->options, process->client_tls,
                                                "this node has not joined a cluster yet");
     int status = ask_for_cluster(process);
     stand_in_stop(stand_in);
+    exit_on_signal_end();
     return status;
 }
 

@@ -3,6 +3,7 @@
 #include "supervisor.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/panic.h>
 
 #include <inttypes.h>
 #include <signal.h>
@@ -103,4 +104,23 @@ void waiting_end(void)
 {
     sigset_t stops = stop_signals();
     pthread_sigmask(SIG_UNBLOCK, &stops, NULL);
+}
+
+static void exit_at_once(int number)
+{
+    (void)number;
+    _exit(EXIT_STATUS_OK);
+}
+
+void exit_on_signal_begin(void)
+{
+    signal(SIGHUP, SIG_IGN);
+    signal(SIGTERM, exit_at_once);
+    signal(SIGINT, exit_at_once);
+}
+
+void exit_on_signal_end(void)
+{
+    signal(SIGTERM, SIG_DFL);
+    signal(SIGINT, SIG_DFL);
 }

@@ -24,4 +24,9 @@ void waiting_begin(void);
 bool waiting_is_stopped(void);
 void waiting_end(void);
 
+/* For a wait that blocks in other modules, while the node has nothing to close.  Between these
+ * calls SIGTERM and SIGINT end the process at once with status 0.  SIGHUP stays ignored. */
+void exit_on_signal_begin(void);
+void exit_on_signal_end(void);
+
 #endif

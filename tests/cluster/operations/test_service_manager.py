@@ -104,7 +104,8 @@ class Service(unittest.TestCase):
             self.expect_waiting(node, "this node has not joined a cluster yet", is_ready)
             refusal = node.put("key", b"x" * 1000000)
             self.assertEqual((refusal.status, refusal.code(), refusal.outcome()), (503, "shutting_down", "not_applied"))
-            node.kill()
+            node.process.send_signal(signal.SIGHUP)
+            self.assertEqual(node.stop(), 0, "process 1 of a container gets only the signals that it handles")
 
     def test_the_end_of_a_wait_without_answers_to_probes_is_logged(self):
         cluster = Cluster(2)
