@@ -17,18 +17,23 @@ struct one_node {
     struct network network;
     bool wake, storage;
     uint64_t skipped_ms; /* added to all clocks */
+    uint64_t stopped_us; /* the real time at which the monotonic clock was stopped; 0: it runs */
 };
-
-static uint64_t now_ms(void *arg)
-{
-    const struct one_node *one = arg;
-    return clock_monotonic_ms() + one->skipped_ms;
-}
 
 static uint64_t now_us(void *arg)
 {
     const struct one_node *one = arg;
-    return clock_monotonic_us() + 1000 * one->skipped_ms;
+    return (one->stopped_us != 0 ? one->stopped_us : clock_monotonic_us()) + 1000 * one->skipped_ms;
+}
+
+static uint64_t now_ms(void *arg)
+{
+    return now_us(arg) / 1000;
+}
+
+void one_node_stop_clock(struct one_node *one)
+{
+    one->stopped_us = clock_monotonic_us();
 }
 
 static uint64_t wall_ms(void *arg)

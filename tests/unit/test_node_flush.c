@@ -113,8 +113,9 @@ START_TEST(lone_small_writes_share_a_flush_and_large_ones_do_not_wait)
     ck_assert_uint_le(flushes, INTERVALS + BURST);
     for (uint32_t i = 0; i < 2 * BURST; i++) {
         set_keys(cluster, &next, FEW_ROWS);
+        raft_index written_index = status(cluster).applied; /* a new charge limit may follow it */
         cluster_run(cluster, FLUSH_MS / 10 + SOON_MS);
-        ck_assert_uint_eq(status(cluster).durable, status(cluster).applied);
+        ck_assert_uint_ge(status(cluster).durable, written_index);
     }
     cluster_free(cluster);
 }

@@ -47,6 +47,7 @@ static enum err step(struct state_cursor *c, bool backward, struct slice *key, s
 static void iterate(void)
 {
     uint64_t before = work;
+    one_node_skip_time(one, 1);
     node_on_storage(node);
     node_run(node);
     if (work - before > WORK_PER_ITERATION)
@@ -64,6 +65,7 @@ static void start(void)
 {
     static struct state_store_ops counting;
     node = one_node_node(one = one_node_new());
+    one_node_stop_clock(one);
     node->config.history_bytes = node->config.flush_ms = INT32_MAX;
     counting = *(store = node->state->ops);
     counting.get = get;

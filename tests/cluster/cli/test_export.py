@@ -249,7 +249,7 @@ class Commands(SharedCluster):
         data = os.path.join(self.cluster.directory, "small")
         refused = run("restore", self.write("vast", forge(self.good_backup()[0], {}, 1 << 62)), f"--data-dir={data}")
         self.assertRegex(refused.stderr, r"its data needs \d")
-        self.assertEqual(os.listdir(f"{data}/node1"), ["LOCK"])
+        self.assertEqual(sorted(os.listdir(f"{data}/node1")), ["LOCK", "RESTORING"], "a server must not start there")
 
     def test_a_backup_that_changes_during_the_export_fails_it(self):
         self.db.put("changing", "c" * VALUE_MAX) # more than a pipe holds

@@ -146,7 +146,8 @@ class ClusterVersion(Versions):
             self.assertEqual(node.stop(), 0)
             advice = f"has cluster version {NEWEST + 1}, and this program supports only {NEWEST}; use the version"
             for words in (["server", *node.flags()], ["recover", "--yes", *node.flags()],
-                          ["doctor", f"--data-dir={node.data}"], ["restore", file, *node.flags()]):
+                          ["doctor", f"--data-dir={node.data}"],
+                          ["restore", file, *node.flags(), f"--data-dir={cluster.directory}/empty"]):
                 self.refused_untouched(node.data + "/state", advice, *words)
 
 
