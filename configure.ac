@@ -13,14 +13,14 @@ AC_ARG_ENABLE([server],
   [], [enable_server=yes])
 AM_CONDITIONAL([SERVER], [test "x$enable_server" = xyes])
 
-# ---- src/storage/pages knows one layout of LMDB's pages and structures
+# ---- src/storage/lmdb_internals knows one layout of LMDB's pages and structures
 AM_COND_IF([SERVER], [
 AC_COMPILE_IFELSE([AC_LANG_SOURCE([[_Static_assert(__SIZEOF_POINTER__ == 8, "");]])], [],
   [AC_MSG_ERROR([Holdfast needs a 64-bit machine, because it maps its whole data into memory])])
 AC_CHECK_HEADER([lmdb.h], [],
   [AC_MSG_ERROR([LMDB is needed (Debian: liblmdb-dev)])])
 AC_COMPILE_IFELSE([AC_LANG_SOURCE([[
-#include "$srcdir/src/storage/pages/lmdb_version.h"
+#include "$srcdir/src/storage/lmdb_internals/lmdb_version.h"
 #include <lmdb.h>
 _Static_assert(LMDB_IS_KNOWN(MDB_VERSION_MAJOR, MDB_VERSION_MINOR, MDB_VERSION_PATCH), "");
 ]])], [],

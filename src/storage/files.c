@@ -4,7 +4,7 @@
 #include "crash_point.h"
 #include "disk_size.h"
 #include "lmdb/lmdb_env.h"
-#include "lmdb/paced_flush.h"
+#include "lmdb_internals/paced_flush.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/thread.h>

@@ -283,11 +283,25 @@ class LogMembers(unittest.TestCase):
 
 
 class LmdbLayout(unittest.TestCase):
-    def test_only_one_folder_may_know_the_layout(self):
-        text = '#include "page_format.h"\nhead = (void *)txn->txn;\nmdb_cursor_open(txn, 0, &cursor);\n'
-        for path, count in ("pages/a.c", 0), ("pages/a.h", 3), ("lmdb/a.c", 3):
-            tree = Tree(**{f"src/storage/{path}": text})
-            self.assertEqual(len(lmdb_layout.check(tree.top)[0]), count, path)
+    HACKING = "## Change to another LMDB\n\n| `a.c` | what it does |\n\n## Next\n\n| `b.c` | another table |\n"
+
+    def complaints(self, path, text):
+        tree = Tree(**{"HACKING.md": self.HACKING, f"src/storage/{path}": text})
+        return lmdb_layout.check(tree.top)[0]
+
+    def test_only_one_folder_may_go_beyond_the_interface(self):
+        for line in ('#include "page_format.h"', "head = (void *)txn->txn;", "mdb_cursor_open(txn, 0, &cursor);",
+                     "mdb_stat(txn, 1, &stat);", "mdb_reader_list(env, parse, NULL);", "mincore(page, 1, &in);",
+                     "fallocate(fd, FALLOC_FL_PUNCH_HOLE, 0, 1);", 'opendir("/proc/self/fd");',
+                     'open("lock.mdb", O_RDWR);', 'dlsym(RTLD_NEXT, "fsync");', "pid_t getpid(void)"):
+            for path, count in ("lmdb_internals/a.c", 0), ("lmdb_internals/a.h", 1), ("lmdb/a.c", 1):
+                self.assertEqual(len(self.complaints(path, line + "\n")), count, (path, line))
+
+    def test_ordinary_code_passes(self):
+        self.assertEqual(self.complaints("lmdb/a.c", "int lmdb_fd(MDB_env *env)\n{\n    return getpid();\n}\n"), [])
+
+    def test_hacking_must_list_each_file_of_the_folder(self):
+        self.assertIn("HACKING.md", self.complaints("lmdb_internals/b.c", "")[0])
 
 
 if __name__ == "__main__":

@@ -2,7 +2,7 @@
  * job that does not fit waits.  The tests with a file system of their own need root. */
 #include "harness.h"
 #include "src/storage/lmdb/committer.h"
-#include "src/storage/pages/lmdb_private.h"
+#include "src/storage/lmdb_internals/lmdb_private.h"
 
 #include <holdfast/readonly.h>
 
@@ -222,8 +222,9 @@ static uint64_t build_edit(void *arg, struct lmdb_txn *txn, enum attempt attempt
         else
             lmdb_txn_delete(txn, dbi, slice_of(key, sizeof key));
     }
-    if (edit->loses_pages && txn->code == 0) /* as a crash after ATTEMPT_FREE_LATER does */
-        lmdb_private_freed_pages(txn->txn)[0] = 0;
+    /* A crash after ATTEMPT_FREE_LATER loses the freed pages in the same way. */
+    while (edit->loses_pages && txn->code == 0 && lmdb_private_count_freed(txn->txn) > 0)
+        lmdb_private_take_freed(txn->txn);
     edit->attempt = attempt;
     return 0;
 }

@@ -2,7 +2,7 @@
  * it accepts crashes LMDB.
  *
  * HOLDFAST_PAGES: the number of mutated files to try (300). */
-#include "src/storage/pages/page_check.h"
+#include "src/storage/lmdb_internals/page_check.h"
 #include "harness.h"
 
 #include <lmdb.h>

@@ -1,7 +1,7 @@
 /* test_row_charge.c - holds state_row_charge and STATE_ROW_REWRITE_PAGES against real files, with
  * pages of 4 and 16 KiB.  HOLDFAST_EVERY_SIZE=1 tries many more sizes. */
 #include "src/storage/lmdb/long_keys.h"
-#include "src/storage/pages/page_format.h"
+#include "src/storage/lmdb_internals/page_format.h"
 #include "src/storage/value_checksum.h"
 #include "state_file.h"
 

@@ -12,8 +12,8 @@
 #include "../files.h"
 #include "../lmdb/log_row.h"
 #include "../lmdb/meta_read.h"
+#include "../lmdb_internals/page_check.h"
 #include "../meta_rows.h"
-#include "../pages/page_check.h"
 #include "../snapshot/snapshot_swap.h"
 #include "datadir.h"
 

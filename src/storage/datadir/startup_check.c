@@ -5,7 +5,7 @@
  * such as missing permissions or another format, are left to the code that opens the files. */
 #include "../files.h"
 #include "../lmdb/log_row.h"
-#include "../pages/page_check.h"
+#include "../lmdb_internals/page_check.h"
 #include "../snapshot/snapshot_private.h"
 #include "../snapshot/snapshot_swap.h"
 #include "datadir.h"

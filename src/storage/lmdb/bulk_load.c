@@ -3,9 +3,9 @@
 #include "bulk_load.h"
 #include "../crash_point.h"
 #include "../files.h"
+#include "../lmdb_internals/paced_flush.h"
 #include "allocation.h"
 #include "long_keys.h"
-#include "paced_flush.h"
 
 #include <errno.h>
 #include <sys/param.h>

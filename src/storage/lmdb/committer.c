@@ -10,9 +10,9 @@
  * small commits list them right afterwards.  After a crash in between, the next start finds them.
  */
 #include "committer.h"
-#include "../pages/lmdb_private.h"
-#include "../pages/page_check.h"
-#include "paced_flush.h"
+#include "../lmdb_internals/lmdb_private.h"
+#include "../lmdb_internals/paced_flush.h"
+#include "../lmdb_internals/page_check.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/clock.h>
@@ -40,7 +40,7 @@ static void find_unlisted(struct committer *committer, uint64_t used_bytes)
     uint64_t listed = lmdb_count_freed(loop_reader_begin(env), &(size_t){ 0 });
     loop_reader_end(env);
     mdb_env_info(env, &info);
-    if (2 + used_bytes / lmdb_page_bytes(env) + listed <= info.me_last_pgno &&
+    if (LMDB_META_PAGES + used_bytes / lmdb_page_bytes(env) + listed <= info.me_last_pgno &&
         pages_check(lmdb_fd(env), &visitor) == ERR_CORRUPT)
         lmdb_txn_panic(env, MDB_CORRUPTED, committer->name);
 }
@@ -65,8 +65,8 @@ void committer_fini(struct committer *committer)
 
 static void withhold_freed_pages(struct committer *committer, MDB_txn *txn)
 {
-    for (size_t *freed = lmdb_private_freed_pages(txn); freed[0] > 0; freed[0]--)
-        add_unlisted(committer, freed[freed[0]]);
+    while (lmdb_private_count_freed(txn) > 0)
+        add_unlisted(committer, lmdb_private_take_freed(txn));
 }
 
 /* What a transaction does to the file. */
@@ -79,8 +79,8 @@ static struct effect measure(const struct committer *committer, MDB_txn *txn)
 {
     MDB_dbi all[ENV_DBS_MAX]; /* after LMDB's own two; those that are not open count as empty */
     for (MDB_dbi i = 0; i < ENV_DBS_MAX; i++)
-        all[i] = 2 + i;
-    uint64_t used = lmdb_used_bytes(txn, all, ENV_DBS_MAX), n = lmdb_private_freed_pages(txn)[0];
+        all[i] = LMDB_RESERVED_HANDLES + i;
+    uint64_t used = lmdb_used_bytes(txn, all, ENV_DBS_MAX), n = lmdb_private_count_freed(txn);
     uint64_t freed = n * lmdb_page_bytes(committer->env);
     /* Each written page either adds to the pages in use, or replaces a freed page. */
     return (struct effect){ used, freed,
@@ -105,7 +105,7 @@ static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
     MDB_envinfo info;
     mdb_env_info(env, &info);
     uint64_t page = lmdb_page_bytes(env), end = lmdb_private_end_page(txn->txn) * page;
-    uint64_t list = lmdb_private_freed_pages(txn->txn)[0] * sizeof(size_t);
+    uint64_t list = lmdb_private_count_freed(txn->txn) * sizeof(size_t);
     uint64_t tail = allocation_step_bytes(&committer->allocation, env);
     uint64_t owned = allocation_grow(&committer->allocation, env, end + list + tail,
                                      attempt < ATTEMPT_ALL_SPACE ? DISK_RESERVE_BYTES : 0);
@@ -196,10 +196,8 @@ static uint64_t build_release(void *arg, struct lmdb_txn *txn, enum attempt atte
     MDB_dbi root = lmdb_txn_database(txn, NULL, 0);
     lmdb_txn_put(txn, root, unused, unused); /* LMDB skips a commit that has touched no page */
     lmdb_txn_delete(txn, root, unused);
-    for (size_t i = pages_to_list(committer); txn->code == 0 && i > 0; i--) {
-        size_t *freed = lmdb_private_freed_pages(txn->txn), n = ++freed[0];
-        freed[n] = committer->unlisted[committer->n_unlisted - i];
-    }
+    for (size_t i = pages_to_list(committer); txn->code == 0 && i > 0; i--)
+        lmdb_private_add_freed(txn->txn, committer->unlisted[committer->n_unlisted - i]);
     return 0;
 }
 

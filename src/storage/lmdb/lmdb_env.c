@@ -2,12 +2,12 @@
  * translates LMDB's error codes into ours, with advice for the operator. */
 #include "lmdb_env.h"
 #include "../files.h"
+#include "../lmdb_internals/env_files.h"
 
 #include <holdfast/log.h>
 #include <holdfast/memory_limit.h>
 #include <holdfast/panic.h>
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -25,8 +25,6 @@
 #endif
 static const uint64_t map_unlimited = (uint64_t)LMDB_MAP_MIB << 20;
 static const uint64_t map_min = (uint64_t)64 << 20;
-
-enum { LOCK_FILE_BYTES = 8192 };
 
 /* A node maps its log, its state, and the file that is about to replace one of them.  Under
  * `ulimit -v` each gets a fifth by default; the rest is for the heap, stacks and libraries. */
@@ -174,48 +172,9 @@ static enum err must_exist(const char *path, char *message)
     return OK;
 }
 
-/* LMDB 0.9.24 opens its data file twice without O_CLOEXEC, and shows only one of the two
- * descriptors; the other is found by the file it leads to. */
-static int close_on_exec(MDB_env *env)
-{
-    int data = lmdb_fd(env), code = 0;
-    struct stat ours, other;
-    struct dirent *entry;
-    if (fstat(data, &ours) != 0 || fcntl(data, F_SETFD, FD_CLOEXEC) != 0)
-        return errno;
-    DIR *all = opendir("/proc/self/fd");
-    if (all == NULL)
-        return 0; /* harmless: a child process would inherit it */
-    /* By path, because other threads may open and close descriptors meanwhile. */
-    while (code == 0 && (entry = readdir(all)) != NULL)
-        if (fstatat(dirfd(all), entry->d_name, &other, 0) == 0 && other.st_ino == ours.st_ino &&
-            other.st_dev == ours.st_dev && fcntl(atoi(entry->d_name), F_SETFD, FD_CLOEXEC) != 0)
-            code = errno;
-    closedir(all);
-    return code;
-}
-
-/* LMDB maps a sparse lock.mdb, which on a full disk ends in SIGBUS.  An existing one is left alone:
- * closing it would drop this process's locks. */
-int lmdb_allocate_lock_file(const char *path, const char *name)
-{
-    char file[ENV_PATH_MAX];
-    if (files_join(file, path, name) != 0)
-        return ENAMETOOLONG;
-    int fd = open(file, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, files_mode(0600));
-    if (fd < 0)
-        return errno == EEXIST ? 0 : errno;
-    int code = fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, LOCK_FILE_BYTES) != 0 ? errno : 0;
-    close(fd);
-    if (!lmdb_is_disk_full(code))
-        return 0;
-    unlink(file);
-    return code;
-}
-
 static int allocate_lock_file(const char *path)
 {
-    int code = lmdb_allocate_lock_file(path, "lock.mdb");
+    int code = env_files_allocate_lock(path, "lock.mdb");
     return lmdb_is_disk_full(code) ? code : 0; /* LMDB reports any other error */
 }
 
@@ -245,7 +204,7 @@ int lmdb_try_open(const char *path, unsigned flags, uint64_t map_bytes, MDB_env 
     if (code == 0)
         code = mdb_env_open(env, path, MDB_NOTLS | flags, files_mode(0600));
     if (code == 0 && writes)
-        code = close_on_exec(env);
+        code = env_files_close_on_exec(env);
     if (code == 0)
         code = lmdb_check_length(env);
     if (code == 0 && writes)
@@ -307,24 +266,6 @@ uint32_t lmdb_page_bytes(MDB_env *env)
     MDB_stat stat;
     mdb_env_stat(env, &stat);
     return stat.ms_psize;
-}
-
-static uint64_t database_bytes(MDB_txn *txn, MDB_dbi dbi)
-{
-    MDB_stat stat;
-    if (mdb_stat(txn, dbi, &stat) != 0)
-        return 0;
-    return (stat.ms_branch_pages + stat.ms_leaf_pages + stat.ms_overflow_pages) *
-           (uint64_t)stat.ms_psize;
-}
-
-uint64_t lmdb_used_bytes(MDB_txn *txn, const MDB_dbi *dbis, size_t n)
-{
-    /* Handles 0 and 1 are always there: the free list and the root. */
-    uint64_t bytes = database_bytes(txn, 0) + database_bytes(txn, 1);
-    for (size_t i = 0; i < n; i++)
-        bytes += database_bytes(txn, dbis[i]);
-    return bytes;
 }
 
 int lmdb_release_readers(MDB_env *env)

@@ -2,9 +2,9 @@
 #ifndef STORAGE_LMDB_LMDB_ENV_H
 #define STORAGE_LMDB_LMDB_ENV_H
 
-#include "../pages/page_access.h"
+#include "../lmdb_internals/page_access.h"
+#include "../lmdb_internals/reader_table.h"
 #include "loop_reader.h"
-#include "reader_table.h"
 
 #include <holdfast/storage.h>
 
@@ -31,9 +31,6 @@ enum err storage_fail(char *message, enum err err, const char *format, ...)
 /* The same for a code of LMDB or errno: "cannot <what> <path>: <why>; <what to do>". */
 enum err storage_fail_code(char *message, int code, const char *what, const char *path);
 
-/* Creates a file that can serve as lock.mdb, unless it exists.  0 or errno. */
-int lmdb_allocate_lock_file(const char *path, const char *name);
-
 /* The size of a map that the operator has not chosen. */
 uint64_t lmdb_map_default(void);
 
@@ -49,8 +46,6 @@ int lmdb_open_with(const char *path, unsigned flags, uint64_t map_bytes, MDB_env
  * the file says. */
 int lmdb_try_open(const char *path, unsigned flags, uint64_t map_bytes, MDB_env **out);
 
-/* Bytes of the pages in use by the databases, the free list and the root. */
-uint64_t lmdb_used_bytes(MDB_txn *txn, const MDB_dbi *dbis, size_t n);
 const char *lmdb_path(MDB_env *env);
 int lmdb_fd(MDB_env *env); /* of the data file */
 uint64_t lmdb_map_bytes(MDB_env *env);

@@ -1,20 +1,17 @@
 /* lmdb_txn.c - a write transaction with a sticky error.  The first failure aborts the transaction
  * and turns later calls into no-ops. */
 #include "lmdb_txn.h"
-#include "../pages/lmdb_private.h"
+#include "../lmdb_internals/lmdb_private.h"
 #include "../value_checksum.h"
 
 #include <holdfast/panic.h>
 
-#include <errno.h>
-
-/* Records the first failure and aborts the transaction.  LMDB returns EIO for a short write, which
- * sets no errno: the disk took only a part. */
+/* Records the first failure and aborts the transaction. */
 static void check(struct lmdb_txn *txn, int code)
 {
     if (code == 0)
         return;
-    txn->code = code == EIO && errno != EIO ? ENOSPC : code;
+    txn->code = lmdb_private_correct_error(code);
     if (txn->txn != NULL)
         mdb_txn_abort(txn->txn);
     txn->txn = NULL;

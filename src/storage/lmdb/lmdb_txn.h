@@ -9,6 +9,7 @@
 #ifndef STORAGE_LMDB_LMDB_TXN_H
 #define STORAGE_LMDB_LMDB_TXN_H
 
+#include "../lmdb_internals/lmdb_numbers.h"
 #include "lmdb_env.h"
 
 struct lmdb_txn {
@@ -17,7 +18,7 @@ struct lmdb_txn {
     bool committing; /* all changes were made, and the commit has begun */
     bool appends;    /* new rows of every table are probably its last */
     /* Open cursors, indexed by database handle (LMDB reserves two); or NULL.  Closed with `txn`. */
-    MDB_cursor *cursors[ENV_DBS_MAX + 2];
+    MDB_cursor *cursors[LMDB_RESERVED_HANDLES + ENV_DBS_MAX];
     struct {
         uint64_t swept;   /* the id of the record that was swept last; 0: none */
         size_t leaf_used; /* bytes of the last leaf; 0: not known */

@@ -6,8 +6,9 @@
 #include "../crash_point.h"
 #include "../datadir/datadir.h"
 #include "../files.h"
+#include "../lmdb_internals/env_files.h"
+#include "../lmdb_internals/page_check.h"
 #include "../meta_rows.h"
-#include "../pages/page_check.h"
 #include "../term_runs.h"
 #include "../writer_thread.h"
 #include "bulk_load.h"
@@ -117,7 +118,7 @@ static enum err copy_log(MDB_env *env, const char *path, uint64_t used_bytes)
     const struct page_visitor visitor = { copy_database, copy_row, .arg = &load };
     int code = remove_copy(path);
     if (code == 0) /* after the rename, a lack of space would end the process */
-        code = lmdb_allocate_lock_file(path, COPY_LOCK_FILE);
+        code = env_files_allocate_lock(path, COPY_LOCK_FILE);
     if (code != 0)
         return lmdb_err(code);
     bulk_load_open(&load, path, COPY_FILE, lmdb_map_bytes(env), used_bytes + SPARE_BYTES);

@@ -1,7 +1,7 @@
 /* log_row.c - packs log entries into rows.  A row needs no checksum of its own: a wrong count or
  * size yields records that do not match theirs. */
 #include "log_row.h"
-#include "../pages/page_access.h"
+#include "../lmdb_internals/page_access.h"
 
 #include <stdlib.h>
 #include <sys/param.h>

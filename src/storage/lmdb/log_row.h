@@ -17,7 +17,11 @@
 
 /* 16 pages with LMDB's header, so that later rows fit into the holes that freed ones leave.  A row
  * with a single entry may be larger. */
-enum { LOG_ROW_SIZE_MAX = 64 * 1024 - 16, LOG_KEY_SIZE = 10, LOG_PART_LAST = UINT16_MAX };
+enum {
+    LOG_ROW_SIZE_MAX = 64 * 1024 - LMDB_PAGE_HEADER_BYTES,
+    LOG_KEY_SIZE = 10,
+    LOG_PART_LAST = UINT16_MAX
+};
 
 struct log_row {
     uint32_t number, parts;

@@ -17,7 +17,7 @@
  * A row that is too large to share a page, with a key of any length, has only an id as its value.
  * The record with that id (parts.h) has the format of a leaf, so it can be verified by itself. */
 #include "long_keys.h"
-#include "../pages/page_access.h"
+#include "../lmdb_internals/page_access.h"
 #include "../value_checksum.h"
 
 #include <sha256.h>

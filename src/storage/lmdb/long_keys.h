@@ -9,7 +9,7 @@
 #ifndef STORAGE_LMDB_LONG_KEYS_H
 #define STORAGE_LMDB_LONG_KEYS_H
 
-#include "../pages/parts.h"
+#include "../lmdb_internals/parts.h"
 
 enum {
     KEY_SEGMENTS_MAX = (STATE_KEY_MAX + KEY_SEGMENT_SIZE - 1) / KEY_SEGMENT_SIZE,

@@ -5,8 +5,8 @@
  * all rows, and that there are as many as LMDB has counted. */
 #include "meta_read.h"
 #include "../format_version.h"
-#include "../pages/page_check.h"
-#include "../pages/parts.h"
+#include "../lmdb_internals/page_check.h"
+#include "../lmdb_internals/parts.h"
 #include "../value_checksum.h"
 
 #include <holdfast/panic.h>

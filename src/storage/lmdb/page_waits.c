@@ -2,7 +2,7 @@
  * A gap without a read from the disk means that the thread was preempted, and less work would not
  * help.  A wait for a page that was requested ahead is no major fault, so blocks count too. */
 #include "page_waits.h"
-#include "../pages/page_access.h"
+#include "../lmdb_internals/page_access.h"
 
 #include <holdfast/clock.h>
 

@@ -3,7 +3,6 @@
 
 #include <holdfast/log.h>
 
-#include <stdio.h>
 #include <sys/param.h>
 
 struct readers {
@@ -12,26 +11,23 @@ struct readers {
     long oldest_id;
 };
 
-/* A line of LMDB's list: process, thread, and the transaction or "-". */
-static int note_reader(const char *line, void *arg)
+static void note_reader(void *arg, const struct reader_slot *slot)
 {
     struct readers *readers = arg;
-    size_t thread, transaction;
-    long id;
-    if (sscanf(line, "%ld %zx %zu", &id, &thread, &transaction) != 3 ||
-        (readers->env != NULL && id == reader_own_id() && loop_reader_owns(readers->env, thread)))
-        return 0;
-    if (readers->oldest == 0 || transaction < readers->oldest) {
-        readers->oldest = transaction;
-        readers->oldest_id = id;
+    bool is_left_out = readers->env != NULL && slot->id == reader_own_id() &&
+                       loop_reader_owns(readers->env, slot->thread);
+    if (!slot->is_reading || is_left_out)
+        return;
+    if (readers->oldest == 0 || slot->transaction < readers->oldest) {
+        readers->oldest = slot->transaction;
+        readers->oldest_id = slot->id;
     }
-    return 0;
 }
 
 size_t pinned_pages_oldest_read(MDB_env *env)
 {
     struct readers readers = { .oldest = mdb_txn_id(loop_reader_latest(env)) };
-    mdb_reader_list(env, note_reader, &readers);
+    reader_table_visit(env, note_reader, &readers);
     return readers.oldest;
 }
 
@@ -57,7 +53,7 @@ void pinned_pages_measure(struct pinned_pages *pinned, MDB_env *env, uint64_t us
                           struct store_space *out)
 {
     struct readers readers = { .env = env }; /* the loop's own read is about to end */
-    mdb_reader_list(env, note_reader, &readers);
+    reader_table_visit(env, note_reader, &readers);
     if (readers.oldest != pinned->oldest) {
         pinned->oldest = readers.oldest;
         pinned->counted = readers.oldest - 1;

@@ -1,8 +1,8 @@
 /* prefetch.c - one thread is enough to keep a disk busy: it asks the kernel for a batch of pages,
  * and only then waits for each. */
 #include "prefetch.h"
-#include "../pages/cold_pages.h"
-#include "../pages/parts.h"
+#include "../lmdb_internals/cold_pages.h"
+#include "../lmdb_internals/parts.h"
 #include "../writer_thread.h"
 
 #include <fcntl.h>

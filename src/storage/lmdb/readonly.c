@@ -2,7 +2,7 @@
  * trusts little: keys must ascend, and a bad checksum is reported to the callback without ending
  * the scan. */
 #include "../format_version.h"
-#include "../pages/page_check.h"
+#include "../lmdb_internals/page_check.h"
 #include "../snapshot/snapshot_private.h"
 #include "../value_checksum.h"
 #include "log_row.h"
@@ -13,7 +13,6 @@
 #include <holdfast/text.h>
 
 #include <errno.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -383,22 +382,20 @@ struct readers_visit {
     void *arg;
 };
 
-/* A line as mdb_stat -r prints it: process, thread, transaction or "-". */
-static int visit_reader(const char *line, void *arg)
+static void visit_reader(void *arg, const struct reader_slot *slot)
 {
     struct readers_visit *visit = arg;
-    struct readonly_reader reader = { 0 };
-    int n = sscanf(line, "%ld %*s %" SCNu64, &reader.id, &reader.transaction);
-    if (n >= 1 && reader.id != reader_own_id()) {
-        reader.reads = n == 2;
-        reader.alive = reader_find_process(visit->env, reader.id, &reader.pid);
-        visit->fn(visit->arg, &reader);
-    }
-    return 0;
+    if (slot->id == reader_own_id())
+        return;
+    struct readonly_reader reader = { .id = slot->id,
+                                      .reads = slot->is_reading,
+                                      .transaction = slot->transaction };
+    reader.alive = reader_find_process(visit->env, reader.id, &reader.pid);
+    visit->fn(visit->arg, &reader);
 }
 
 void readonly_readers(struct readonly *readonly, readonly_reader_fn *fn, void *arg)
 {
     struct readers_visit visit = { readonly->env, fn, arg };
-    mdb_reader_list(readonly->env, visit_reader, &visit);
+    reader_table_visit(readonly->env, visit_reader, &visit);
 }

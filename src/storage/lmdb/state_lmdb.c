@@ -4,15 +4,15 @@
  * All values carry a checksum (value_checksum.h), which also covers the key.  Installing a snapshot
  * replaces the whole environment; the loop reads the old one until it receives the completion. */
 #include "../crash_point.h"
-#include "../pages/lmdb_private.h"
-#include "../pages/page_access.h"
-#include "../pages/readahead.h"
+#include "../lmdb_internals/lmdb_private.h"
+#include "../lmdb_internals/paced_flush.h"
+#include "../lmdb_internals/page_access.h"
+#include "../lmdb_internals/readahead.h"
 #include "../snapshot/snapshot_swap.h"
 #include "../value_checksum.h"
 #include "../writer_thread.h"
 #include "committer.h"
 #include "long_keys.h"
-#include "paced_flush.h"
 #include "page_waits.h"
 #include "pinned_pages.h"
 #include "prefetch.h"
@@ -121,7 +121,7 @@ static uint64_t build_flush(void *arg, struct lmdb_txn *txn, enum attempt attemp
     flush->revisions_bytes =
         lmdb_txn_used_bytes(txn, appended, 2) - lmdb_txn_used_bytes(txn, NULL, 0);
     /* Each written page either adds to the pages in use, or replaces a freed page. */
-    uint64_t freed = lmdb_private_freed_pages(txn->txn)[0] * lmdb_page_bytes(env->env);
+    uint64_t freed = lmdb_private_count_freed(txn->txn) * lmdb_page_bytes(env->env);
     paced_flush_enable(flush->used + freed >= flush->used_before + LARGE_FLUSH_BYTES);
     crash_point("state: before commit");
     return flush->used > flush->used_before ? flush->used : 0;

@@ -1,5 +1,5 @@
 /* snapshot_file.c - verifies a backup, or the data file of a state, and reads it in place. */
-#include "../pages/page_check.h"
+#include "../lmdb_internals/page_check.h"
 #include "snapshot_private.h"
 
 #include <holdfast/progress.h>

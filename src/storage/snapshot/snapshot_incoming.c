@@ -8,7 +8,7 @@
 #include "../files.h"
 #include "../lmdb/allocation.h"
 #include "../lmdb/ballast.h"
-#include "../pages/page_check.h"
+#include "../lmdb_internals/page_check.h"
 #include "../writer_thread.h"
 #include "snapshot_private.h"
 #include "snapshot_swap.h"

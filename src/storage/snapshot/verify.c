@@ -7,8 +7,8 @@
  */
 #include "../format_version.h"
 #include "../lmdb/long_keys.h"
+#include "../lmdb_internals/page_check.h"
 #include "../meta_rows.h"
-#include "../pages/page_check.h"
 #include "../value_checksum.h"
 #include "snapshot_private.h"
 

@@ -1,7 +1,8 @@
 /* page_format.h - the pages of an LMDB 0.9 file on 64 bits (mdb.c).  Numbers are as in memory. */
-#ifndef STORAGE_PAGES_PAGE_FORMAT_H
-#define STORAGE_PAGES_PAGE_FORMAT_H
+#ifndef STORAGE_LMDB_INTERNALS_PAGE_FORMAT_H
+#define STORAGE_LMDB_INTERNALS_PAGE_FORMAT_H
 
+#include "lmdb_numbers.h"
 #include "page_access.h"
 
 #include <stdbool.h>
@@ -17,10 +18,16 @@ enum {
     NODE_TREE = 2, /* flags of a node: its value is in pages of its own; is a tree */
     PAGE_SIZE_MIN = 512,
     PAGE_SIZE_MAX = 32 * 1024,
-    PAGE_HEADER_SIZE = 16,
+    PAGE_HEADER_SIZE = LMDB_PAGE_HEADER_BYTES,
     NODE_HEADER_SIZE = 8,
     KEY_MAX = 511,
     VALUE_MAX = 256 << 20, /* far above any row; bounds what a forged file can make us allocate */
+};
+
+/* The handles of LMDB's own two databases. */
+enum {
+    FREE_LIST_DBI = 0, /* Maps a transaction id to the pages that the transaction has freed. */
+    NAMES_DBI = 1,     /* Maps the name of each database to its struct tree. */
 };
 
 struct page {

@@ -1,6 +1,6 @@
 /* page_access.h - facts about the pages of an open environment, for which LMDB has no call. */
-#ifndef STORAGE_PAGES_PAGE_ACCESS_H
-#define STORAGE_PAGES_PAGE_ACCESS_H
+#ifndef STORAGE_LMDB_INTERNALS_PAGE_ACCESS_H
+#define STORAGE_LMDB_INTERNALS_PAGE_ACCESS_H
 
 #include <holdfast/storage.h>
 
@@ -10,6 +10,10 @@
 uint32_t page_capacity(uint32_t page_size);
 /* The number of rows that follow `key` on its page; 0 if one has a key longer than `key_max`. */
 uint32_t page_count_rest(MDB_txn *txn, const void *key, size_t key_max, struct slice *last);
+
+/* Returns the bytes of the pages that the `n` databases in `dbis` use, together with LMDB's own two
+ * databases: its list of free pages, and its list of database names. */
+uint64_t lmdb_used_bytes(MDB_txn *txn, const MDB_dbi *dbis, size_t n);
 
 /* 0, or LMDB_TRUNCATED: pages that are in use lie beyond the end of the file. */
 int lmdb_check_length(MDB_env *env);

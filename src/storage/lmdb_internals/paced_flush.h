@@ -3,8 +3,8 @@
  * fdatasync queues all changed pages of a file in one burst.  Behind the 100 MiB of a state flush,
  * the log's next write waits for longer than an election timeout.  A paced flush writes the pages a
  * few at a time first, so the log waits for one step at most. */
-#ifndef STORAGE_LMDB_PACED_FLUSH_H
-#define STORAGE_LMDB_PACED_FLUSH_H
+#ifndef STORAGE_LMDB_INTERNALS_PACED_FLUSH_H
+#define STORAGE_LMDB_INTERNALS_PACED_FLUSH_H
 
 #include <stdbool.h>
 #include <stdint.h>

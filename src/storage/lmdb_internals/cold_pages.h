@@ -2,8 +2,8 @@
  *
  * cold_page_* return offsets in the data file.  0 means that no wait is known: the pages are in
  * memory, or damaged, or of another size than the system's. */
-#ifndef STORAGE_PAGES_COLD_PAGES_H
-#define STORAGE_PAGES_COLD_PAGES_H
+#ifndef STORAGE_LMDB_INTERNALS_COLD_PAGES_H
+#define STORAGE_LMDB_INTERNALS_COLD_PAGES_H
 
 #include <holdfast/blob.h>
 

@@ -2,8 +2,8 @@
  *
  * LMDB trusts its pages: a wrong number in one crashes the process, now or at a later write.  This
  * reader neither calls LMDB nor maps the file, so damage of any kind is only an error. */
-#ifndef STORAGE_PAGES_PAGE_CHECK_H
-#define STORAGE_PAGES_PAGE_CHECK_H
+#ifndef STORAGE_LMDB_INTERNALS_PAGE_CHECK_H
+#define STORAGE_LMDB_INTERNALS_PAGE_CHECK_H
 
 #include <holdfast/blob.h>
 #include <holdfast/err.h>

@@ -6,8 +6,6 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-enum { NAMES_DBI = 1 }; /* maps the name of a database to its struct tree */
-
 struct cold_search cold_search_in(const void *map, MDB_txn *txn, const char *database)
 {
     MDB_val name = { strlen(database), (void *)(uintptr_t)database }, value;

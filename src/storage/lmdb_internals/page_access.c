@@ -39,6 +39,23 @@ uint32_t page_count_rest(MDB_txn *txn, const void *key, size_t key_max, struct s
     return 0;
 }
 
+static uint64_t database_bytes(MDB_txn *txn, MDB_dbi dbi)
+{
+    MDB_stat stat;
+    if (mdb_stat(txn, dbi, &stat) != 0)
+        return 0;
+    uint64_t pages = stat.ms_branch_pages + stat.ms_leaf_pages + stat.ms_overflow_pages;
+    return pages * stat.ms_psize;
+}
+
+uint64_t lmdb_used_bytes(MDB_txn *txn, const MDB_dbi *dbis, size_t n)
+{
+    uint64_t bytes = database_bytes(txn, FREE_LIST_DBI) + database_bytes(txn, NAMES_DBI);
+    for (size_t i = 0; i < n; i++)
+        bytes += database_bytes(txn, dbis[i]);
+    return bytes;
+}
+
 /* ---- the free list */
 
 struct missing {
@@ -57,7 +74,7 @@ static void count_free(void *arg)
     MDB_val key, value;
     int code = mdb_txn_begin(missing->env, NULL, MDB_RDONLY, &missing->txn);
     if (code == 0)
-        code = mdb_cursor_open(missing->txn, 0, &missing->cursor);
+        code = mdb_cursor_open(missing->txn, FREE_LIST_DBI, &missing->cursor);
     while (code == 0 && (code = mdb_cursor_get(missing->cursor, &key, &value, MDB_NEXT)) == 0) {
         const size_t *pages = value.mv_data;
         for (size_t i = 1; i <= pages[0] && i < value.mv_size / sizeof *pages; i++)
@@ -100,7 +117,7 @@ uint64_t lmdb_count_freed(MDB_txn *txn, size_t *last)
     MDB_cursor *cursor;
     size_t from = *last + 1, pages = 0, count;
     MDB_val key = { sizeof from, &from }, value;
-    if (mdb_cursor_open(txn, 0, &cursor) != 0)
+    if (mdb_cursor_open(txn, FREE_LIST_DBI, &cursor) != 0)
         return 0;
     int code = mdb_cursor_get(cursor, &key, &value, MDB_SET_RANGE);
     for (; code == 0; code = mdb_cursor_get(cursor, &key, &value, MDB_NEXT)) {
@@ -132,7 +149,7 @@ uint64_t lmdb_punch_free_pages(MDB_txn *txn, size_t oldest, int fd)
     mdb_env_info(mdb_txn_env(txn), &info);
     mdb_env_stat(mdb_txn_env(txn), &stat);
     if (info.me_last_txnid != mdb_txn_id(txn) || fstat(fd, &file) != 0 ||
-        mdb_cursor_open(txn, 0, &cursor) != 0)
+        mdb_cursor_open(txn, FREE_LIST_DBI, &cursor) != 0)
         return 0;
     size_t first = info.me_last_pgno + 1, end = (size_t)file.st_size / stat.ms_psize, id, page;
     while (mdb_cursor_get(cursor, &key, &value, MDB_NEXT) == 0) {

@@ -7,13 +7,14 @@
  * is created or closed, it returns a random number above all real pids. */
 #include "reader_table.h"
 #include "../files.h"
-#include "loop_reader.h"
+#include "../lmdb/loop_reader.h"
 
 #include <holdfast/clock.h>
 
 #include <dirent.h>
 #include <fcntl.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -93,4 +94,28 @@ bool reader_find_process(MDB_env *env, long id, long *pid)
     if (lock.l_pid > 0)
         *pid = lock.l_pid;
     return lock.l_type != F_UNLCK;
+}
+
+struct slot_visit {
+    reader_slot_fn *fn;
+    void *arg;
+};
+
+/* LMDB lists its readers only as text for humans.  After a heading, each line has a process, a
+ * thread in hexadecimal, and a transaction id or "-". */
+static int parse_line(const char *line, void *arg)
+{
+    const struct slot_visit *visit = arg;
+    struct reader_slot slot = { 0 };
+    int n_fields = sscanf(line, "%ld %zx %zu", &slot.id, &slot.thread, &slot.transaction);
+    slot.is_reading = n_fields == 3;
+    if (n_fields >= 2)
+        visit->fn(visit->arg, &slot);
+    return 0;
+}
+
+void reader_table_visit(MDB_env *env, reader_slot_fn *fn, void *arg)
+{
+    struct slot_visit visit = { fn, arg };
+    mdb_reader_list(env, parse_line, &visit);
 }

@@ -4,8 +4,8 @@
  * pages of a large one are evicted before they are used, and reading them saturates the disk.  So
  * there a fault reads one page, and more are requested only for large rows, forward scans and
  * flushes. */
-#ifndef STORAGE_PAGES_READAHEAD_H
-#define STORAGE_PAGES_READAHEAD_H
+#ifndef STORAGE_LMDB_INTERNALS_READAHEAD_H
+#define STORAGE_LMDB_INTERNALS_READAHEAD_H
 
 #include "../lmdb/state_env.h"
 

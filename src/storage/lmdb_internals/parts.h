@@ -2,8 +2,8 @@
  *
  * LMDB needs adjacent pages for a larger value, and rounds it up to whole pages.  Parts can use any
  * free page, and waste little. */
-#ifndef STORAGE_PAGES_PARTS_H
-#define STORAGE_PAGES_PARTS_H
+#ifndef STORAGE_LMDB_INTERNALS_PARTS_H
+#define STORAGE_LMDB_INTERNALS_PARTS_H
 
 #include "../lmdb/lmdb_txn.h"
 

@@ -5,11 +5,18 @@
 
 #include <holdfast/panic.h>
 
+#include <errno.h>
+
+struct page_list {
+    size_t count;
+    size_t pages[];
+};
+
 struct txn_head {
     MDB_txn *parent, *child;
     size_t next_page, id;
     MDB_env *env;
-    size_t *freed_pages;
+    struct page_list *freed;
 };
 
 struct env_head {
@@ -29,7 +36,7 @@ void lmdb_private_check(MDB_txn *txn)
     mdb_env_stat(env, &stat);
     if (txn_head->next_page != info.me_last_pgno + 1 || txn_head->id != mdb_txn_id(txn) ||
         txn_head->env != env || env_head->map_bytes != info.me_mapsize ||
-        env_head->max_pages != info.me_mapsize / stat.ms_psize || txn_head->freed_pages[0] != 0)
+        env_head->max_pages != info.me_mapsize / stat.ms_psize || txn_head->freed->count != 0)
         panic(EXIT_STATUS_IO, "this build of %s is not supported; install a release of LMDB 0.9",
               mdb_version(NULL, NULL, NULL));
 }
@@ -39,9 +46,23 @@ size_t lmdb_private_end_page(MDB_txn *txn)
     return ((struct txn_head *)txn)->next_page;
 }
 
-size_t *lmdb_private_freed_pages(MDB_txn *txn)
+size_t lmdb_private_count_freed(MDB_txn *txn)
 {
-    return ((struct txn_head *)txn)->freed_pages;
+    return ((struct txn_head *)txn)->freed->count;
+}
+
+size_t lmdb_private_take_freed(MDB_txn *txn)
+{
+    struct page_list *freed = ((struct txn_head *)txn)->freed;
+    freed->count--;
+    return freed->pages[freed->count];
+}
+
+void lmdb_private_add_freed(MDB_txn *txn, size_t page)
+{
+    struct page_list *freed = ((struct txn_head *)txn)->freed;
+    freed->pages[freed->count] = page;
+    freed->count++;
 }
 
 size_t lmdb_private_limit_pages(MDB_env *env, size_t pages)
@@ -50,4 +71,9 @@ size_t lmdb_private_limit_pages(MDB_env *env, size_t pages)
     size_t previous = head->max_pages;
     head->max_pages = pages;
     return previous;
+}
+
+int lmdb_private_correct_error(int code)
+{
+    return code == EIO && errno != EIO ? ENOSPC : code;
 }

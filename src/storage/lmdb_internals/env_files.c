@@ -1,0 +1,54 @@
+/* env_files.c - makes up for two things that LMDB omits when it opens an environment: it allocates
+ * no disk blocks for its lock file, and it lets child processes inherit its data file. */
+#include "env_files.h"
+#include "../files.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* lock.mdb has a header of 128 bytes, and 64 bytes for each of our at most 64 readers. */
+enum { LOCK_FILE_BYTES = 8192 };
+
+int env_files_allocate_lock(const char *path, const char *name)
+{
+    /* An existing lock file must not be opened: closing any descriptor of a file drops all the
+     * locks that this process holds on the file. */
+    int fd = files_open(path, name, O_WRONLY | O_CREAT | O_EXCL);
+    if (fd < 0)
+        return errno == EEXIST ? 0 : errno;
+    int code = fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, LOCK_FILE_BYTES) != 0 ? errno : 0;
+    close(fd);
+    if (code != ENOSPC && code != EDQUOT && code != EFBIG)
+        return 0; /* A file system that does not support fallocate gets a sparse file. */
+    files_remove(&(int){ 0 }, path, name);
+    return code;
+}
+
+/* LMDB 0.9.24 opens its data file twice without O_CLOEXEC, and mdb_env_get_fd returns only one of
+ * the two descriptors.  So this function searches /proc/self/fd for the other. */
+int env_files_close_on_exec(MDB_env *env)
+{
+    struct stat data_file, other;
+    struct dirent *entry;
+    int fd = -1, code = 0;
+    mdb_env_get_fd(env, &fd);
+    if (fstat(fd, &data_file) != 0 || fcntl(fd, F_SETFD, FD_CLOEXEC) != 0)
+        return errno;
+    DIR *all = opendir("/proc/self/fd");
+    if (all == NULL)
+        return 0; /* Without /proc, a child process inherits one descriptor, which is harmless. */
+    while (code == 0 && (entry = readdir(all)) != NULL) {
+        /* Other threads may open and close descriptors meanwhile.  So each one is examined through
+         * its name in /proc, and not with fstat. */
+        bool is_data_file = fstatat(dirfd(all), entry->d_name, &other, 0) == 0 &&
+                            other.st_ino == data_file.st_ino && other.st_dev == data_file.st_dev;
+        if (is_data_file && fcntl(atoi(entry->d_name), F_SETFD, FD_CLOEXEC) != 0)
+            code = errno;
+    }
+    closedir(all);
+    return code;
+}

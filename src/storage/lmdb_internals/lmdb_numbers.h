@@ -1,0 +1,15 @@
+/* lmdb_numbers.h - numbers of LMDB 0.9 that its manual does not promise, and that code outside this
+ * folder needs.  HACKING.md lists everything that goes beyond LMDB's interface. */
+#ifndef STORAGE_LMDB_INTERNALS_LMDB_NUMBERS_H
+#define STORAGE_LMDB_INTERNALS_LMDB_NUMBERS_H
+
+enum {
+    /* LMDB keeps the database handles 0 and 1 for itself, and numbers ours consecutively from 2. */
+    LMDB_RESERVED_HANDLES = 2,
+    /* A data file begins with two meta pages, which belong to no database and are never free. */
+    LMDB_META_PAGES = 2,
+    /* A page begins with a header.  A value that spans several pages has only one such header. */
+    LMDB_PAGE_HEADER_BYTES = 16,
+};
+
+#endif

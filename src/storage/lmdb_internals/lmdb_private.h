@@ -1,0 +1,33 @@
+/* lmdb_private.h - what LMDB 0.9 knows about a write transaction's pages, but has no call for. */
+#ifndef STORAGE_LMDB_INTERNALS_LMDB_PRIVATE_H
+#define STORAGE_LMDB_INTERNALS_LMDB_PRIVATE_H
+
+#include <lmdb.h>
+#include <stddef.h>
+
+/* Ends the process unless LMDB's structures have the expected layout.  `txn` has just begun. */
+void lmdb_private_check(MDB_txn *txn);
+
+/* The pages of the file, including those that `txn` has added so far. */
+size_t lmdb_private_end_page(MDB_txn *txn);
+
+/* Returns the number of pages that `txn` has freed so far.  The commit adds them to the free list.
+ */
+size_t lmdb_private_count_freed(MDB_txn *txn);
+/* Removes one page from those that `txn` has freed, and returns its number.  The commit will not
+ * add that page to the free list.  `txn` must have freed a page. */
+size_t lmdb_private_take_freed(MDB_txn *txn);
+/* Makes the commit of `txn` add `page` to the free list.  The page must be neither in use nor in
+ * that list already, and `txn` must have freed fewer than 65,535 pages. */
+void lmdb_private_add_freed(MDB_txn *txn, size_t page);
+
+/* Makes LMDB return MDB_MAP_FULL instead of growing beyond `pages`, which must lie between the end
+ * of the file and that of the map.  Returns the previous limit. */
+size_t lmdb_private_limit_pages(MDB_env *env, size_t pages);
+
+/* Corrects the result of an LMDB call that has just returned.  If the disk takes only a part of a
+ * write, LMDB returns EIO although errno shows no such error.  This function returns ENOSPC for
+ * that case, and otherwise `code`. */
+int lmdb_private_correct_error(int code);
+
+#endif

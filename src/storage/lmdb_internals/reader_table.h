@@ -1,0 +1,31 @@
+/* reader_table.h - LMDB's table of readers, for processes in different pid namespaces. */
+#ifndef STORAGE_LMDB_INTERNALS_READER_TABLE_H
+#define STORAGE_LMDB_INTERNALS_READER_TABLE_H
+
+#include <lmdb.h>
+#include <stdbool.h>
+
+/* Always use these instead of mdb_env_create and mdb_env_close. */
+int lmdb_env_create(MDB_env **out);
+void lmdb_env_close(MDB_env *env);
+
+/* This process's id in the table of readers. */
+long reader_own_id(void);
+
+/* Whether the process with this id in the table is alive.  `pid` is its pid in our namespace; 0 if
+ * it has none there. */
+bool reader_find_process(MDB_env *env, long id, long *pid);
+
+/* One occupied slot of the reader table. */
+struct reader_slot {
+    long id;         /* LMDB's id for the process: reader_own_id for ours, or else a pid. */
+    size_t thread;   /* The pthread_t of the thread that took the slot. */
+    bool is_reading; /* False if the transaction was reset.  `transaction` is 0 in that case. */
+    size_t transaction;
+};
+
+/* Calls `fn` for each occupied slot of the reader table, including this process's slots. */
+typedef void reader_slot_fn(void *arg, const struct reader_slot *slot);
+void reader_table_visit(MDB_env *env, reader_slot_fn *fn, void *arg);
+
+#endif
