@@ -28,7 +28,8 @@ class Writer:
 
     def __init__(self, node):
         self.node, self.keys = node, {}
-        self.expected = {"raft_addr": RAFT_ADDR, "compacted": 0, "history": [], "leases": {}, "roles": {}, "tokens": {}}
+        self.expected = {"raft_addr": RAFT_ADDR, "compacted": 0, "history": [], "leases": {}, "roles": {}, "tokens": {},
+                         "users": {}, "stored_results": []}
 
     def write(self, changes, lease=None):
         """One revision.  The value None deletes a key."""
@@ -48,8 +49,25 @@ class Writer:
         with self.node.client() as db:
             db.compact(self.expected["compacted"])
 
+    def store_result(self, status, method, path, body):
+        """Sends a request with an idempotency key, and records the response that a retry must get."""
+        separator = "&" if "?" in path else "?"
+        request = [method, f"{path}{separator}idempotency_window=1h", body, f"request-{len(self.expected['stored_results'])}"]
+        response = ask(self.node, *request)
+        self.expected["stored_results"].append({"request": request, "status": status, "body": expect_status(response, status)})
+        return response.json()
+
+    def store_results_of_keys(self):
+        """One stored result has each kind of step, and one is a failure.  The keys end up as they were."""
+        steps = [{"type": "set", "key": "tmp/a", "value": "1"}, {"type": "add", "key": "tmp/n", "by": 5, "max": 9},
+                 {"type": "append", "prefix": "tmp/jobs/", "value": "job"}, {"type": "pop", "prefix": "tmp/jobs/"},
+                 {"type": "get", "key": "app/config"}, {"type": "delete_prefix", "prefix": "tmp/"}]
+        result = self.store_result(200, "POST", "/txn", {"if": [{"key": "app/config", "exists": True}], "then": steps})
+        self.expected["history"].append({"revision": result["revision"], "keys": dict(self.keys)})
+        self.store_result(412, "PUT", "/kv/app/config?if_revision=0", {"value": "refused"})
+
     def grant_lease(self):
-        lease = ask(self.node, "POST", "/leases", {"ttl": f"{CENTURY_S}s"}).json()["lease"]
+        lease = self.store_result(201, "POST", "/leases", {"ttl": f"{CENTURY_S}s"})["lease"]
         self.expected["leases"][lease] = CENTURY_S * 1000
         return lease
 
@@ -57,6 +75,13 @@ class Writer:
         expect_status(set_role(self.node, name, permission), 201)
         self.expected["roles"][name] = [permission]
         self.expected["tokens"][name] = {"roles": [name], "token": make_token(self.node, name, name)["token"]}
+
+    def add_user(self, name, role):
+        """A user has a password, and is created through etcd's API."""
+        password = f"password of {name}"
+        expect_status(ask(self.node, "POST", "/v3/auth/user/add", {"name": name, "password": password}), 200)
+        expect_status(ask(self.node, "POST", "/v3/auth/user/grant", {"user": name, "role": role}), 200)
+        self.expected["users"][name] = {"roles": [role], "password": password}
 
 
 def write_flushed(writer):
@@ -68,6 +93,8 @@ def write_flushed(writer):
     writer.write({"app/again": "second life", LONG_KEY + "a": "one", LONG_KEY + "b": "one"})
     writer.write({"workers/a": "up", LONG_KEY + "a": "leased"}, writer.grant_lease())
     writer.add_identity("app", {"prefix": "app/", "access": "write"})
+    writer.add_user("alice", "app")
+    writer.store_results_of_keys()
 
 
 def write_unflushed(writer):

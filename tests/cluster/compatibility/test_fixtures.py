@@ -1,7 +1,8 @@
 """This build opens the data directory and the backup of every release, and finds exactly what was written to them.
 It writes their files and backups in the versions that it has found.
 
-make_fixture.py writes the archives.  HACKING.md ("Release") says when."""
+make_fixture.py writes the archives.  HACKING.md ("Release") says when.  before-0.2.0.tar.xz was written in the
+same way by the program of commit 7306d79.  Only its backup must stay usable, so that archive has no data directory."""
 import base64
 import contextlib
 import json
@@ -18,6 +19,7 @@ from support.cluster import PATIENT, TOP, Cluster, ask, main
 from support.commands import backup, output_of, restore
 
 ARCHIVES = sorted(pathlib.Path(__file__).parent.glob("*.tar.xz"))
+RELEASES = [archive for archive in ARCHIVES if not archive.name.startswith("before-")]
 setUpModule = ram_disk.use_in_module
 
 
@@ -54,16 +56,31 @@ class Fixtures(unittest.TestCase):
     maxDiff = None
 
     def setUp(self):
-        self.assertTrue(ARCHIVES, "there is no fixture")
+        self.assertTrue(RELEASES, "there is no fixture")
 
     def check_identities(self, node, expected):
         self.assertEqual({role["role"]: role["permissions"] for role in ask(node, "GET", "/auth/roles").json()["roles"]},
                          expected["roles"])
         self.assertCountEqual([token["name"] for token in ask(node, "GET", "/auth/tokens").json()["tokens"]],
-                              expected["tokens"])
+                              [*expected["tokens"], *expected["users"]])
         for name, token in expected["tokens"].items():
             found = ask(node, "GET", "/auth/whoami", headers={"Authorization": f"Bearer {token['token']}"}).json()
             self.assertEqual((found["identity"], found["roles"]), (name, token["roles"]))
+        for name, user in expected["users"].items():
+            login = ask(node, "POST", "/v3/auth/authenticate", {"name": name, "password": user["password"]}).json()
+            found = ask(node, "GET", "/auth/whoami", headers={"Authorization": f"Bearer {login['token']}"}).json()
+            self.assertEqual((found["identity"], found["roles"]), (name, user["roles"]))
+
+    def check_stored_results(self, node, expected):
+        for stored in expected["stored_results"]:
+            retry = ask(node, *stored["request"])
+            self.assertEqual((retry.status, retry.json()), (stored["status"], stored["body"]))
+            self.assertEqual(retry.headers["Idempotency-Replayed"], "true")
+
+    def check_history(self, node, expected):
+        for moment in expected["history"]:
+            self.assertEqual(keys_of(node, f"?revision={moment['revision']}"), moment["keys"])
+        self.assertEqual(ask(node, "GET", f"/kv?revision={expected['compacted'] - 1}").code(), "compacted")
 
     def check_and_end_leases(self, node, expected):
         self.assertEqual({lease["lease"]: lease["ttl_ms"] for lease in ask(node, "GET", "/leases").json()["leases"]},
@@ -77,40 +94,41 @@ class Fixtures(unittest.TestCase):
     def check_present(self, node, expected):
         self.assertEqual(keys_of(node), expected["history"][-1]["keys"])
         self.check_identities(node, expected)
+        self.check_stored_results(node, expected)
         self.check_and_end_leases(node, expected)
         self.assertEqual(node.stop(), 0)
         output_of("doctor", f"--data-dir={node.cluster.directory}/data", f"--id={node.name}")
 
     def test_a_node_starts_on_the_data_directory_and_replays_its_log(self):
-        for archive in ARCHIVES:
+        for archive in RELEASES:
             with self.subTest(archive.name), unpacked(archive) as (cluster, contents):
                 expected, node = contents["data"], cluster.nodes[0]
                 released = versions_in(node, f"{cluster.directory}/backup")
                 node.start(f"--raft-addr={expected['raft_addr']}", f"--raft-listen={node.raft_addr}")
                 cluster.wait_leader()
-                for moment in expected["history"]:
-                    self.assertEqual(keys_of(node, f"?revision={moment['revision']}"), moment["keys"])
-                self.assertEqual(ask(node, "GET", f"/kv?revision={expected['compacted'] - 1}").code(), "compacted")
+                self.check_history(node, expected)
                 taken = backup(node, f"{cluster.directory}/new", f"--token-file={root_file(cluster)}", "--timeout=60s")
                 self.assertEqual(taken.returncode, 0, taken.stderr)
                 self.check_present(node, expected)
                 self.assertEqual(versions_in(node, f"{cluster.directory}/new"), released, "that release must still read them")
 
-    def test_the_backup_is_restored_as_it_is_and_at_its_oldest_revision(self):
+    def test_the_backup_is_restored_as_it_is_and_at_earlier_revisions(self):
         for archive in ARCHIVES:
             with self.subTest(archive.name), unpacked(archive) as (cluster, contents):
                 expected, file = contents["backup"], f"{cluster.directory}/backup"
                 output_of("doctor", f"--backup={file}")
 
                 def restored(*flags):
-                    shutil.rmtree(f"{cluster.directory}/data")
+                    shutil.rmtree(f"{cluster.directory}/data", ignore_errors=True)
                     # With --min-revision, this machine's clock may be behind the fixture's.
                     restore(cluster, file, "--min-revision=1", *flags)
                     return cluster.start().wait_leader()
 
                 self.check_present(restored(), expected)
-                oldest = expected["history"][0]
-                self.assertEqual(keys_of(restored(f"--at={oldest['revision']}")), oldest["keys"])
+                for moment in expected["history"][0], expected["history"][2]:
+                    node = restored(f"--at={moment['revision']}")
+                    self.assertEqual(keys_of(node), moment["keys"])
+                    self.assertEqual(node.stop(), 0)
 
     def test_a_reader_that_follows_the_format_document_finds_the_keys(self):
         read = runpy.run_path(f"{TOP}/examples/python/read_backup.py")["contents"]
