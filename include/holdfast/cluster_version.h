@@ -27,17 +27,16 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-enum { CLUSTER_VERSION_FIRST = 1, CLUSTER_VERSION_NEWEST = 2 };
+/* Version 1 was used during development and never released.  No program supports it. */
+enum { CLUSTER_VERSION_FIRST = 2, CLUSTER_VERSION_NEWEST = 2 };
 
-/* The highest version that this program supports: CLUSTER_VERSION_NEWEST.  Tests link their own
- * function, to get an older program, or a newer one, which has COMMAND_NEXT. */
+/* Returns CLUSTER_VERSION_NEWEST.  Tests link their own function, to build a program of the next
+ * release, which also supports COMMAND_NEXT. */
 uint16_t cluster_version_supported(void);
 
 /* Each version states all of these, also those that it does not change. */
 struct version_rules {
     uint32_t steps_max; /* of a program; at most PROGRAM_OPS_MAX */
-    bool counts_trials; /* the searches of a trial's deletes count against the limit on reads */
-    bool times_grants;  /* the lease clock counts a lease's time from its grant on */
 };
 
 /* `version` is at least CLUSTER_VERSION_FIRST. */

@@ -20,7 +20,7 @@ enum {
     ROW_STREAM_VERSION_NEWEST = 1,
 };
 
-/* What a cluster of version 1 writes.  The texts are the rows `format` of the two files. */
+/* What a cluster of the first version writes.  The texts are the rows `format` of the two files. */
 #define LOG_FORMAT "holdfast-log 9"
 #define STATE_FORMAT "holdfast-state 9"
 enum { ROW_STREAM_VERSION = 1 };

@@ -18,7 +18,7 @@ enum {
     VALUE_SIZE_MAX = REQUEST_SIZE_MAX,
     REQUEST_HEADERS_MAX = 16 * 1024, /* without the request line */
     BATCH_OPS_MAX = 10 * 1024,       /* per batch or transaction, comparisons included */
-    BATCH_OPS_PORTABLE = 1024,       /* what every cluster version accepts */
+    BATCH_OPS_ORDINARY = 1024,       /* a longer batch counts as an expensive write */
     BATCH_RESULT_MAX = VALUE_SIZE_MAX + 1024 * 1024, /* total returned by its gets and lists */
     PROGRAM_OPS_MAX = BATCH_OPS_MAX + 1, /* a transaction also has a skip between its branches */
     PROGRAM_RANGES_MAX = 256,            /* ranges that one program compares, lists or deletes */

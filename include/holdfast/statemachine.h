@@ -451,11 +451,9 @@ uint64_t statemachine_lease_clock(const struct statemachine *sm);
 /* The shortest time to live of the leases that were not renewed in this term; UINT64_MAX: there are
  * none.  0: many wait to be timed, and each COMMAND_LEASE_TIME does that for some thousand. */
 uint64_t statemachine_silent_ttl_ms(const struct statemachine *sm, raft_term term);
-/* Whether leases are timed from their grant, which depends on the cluster version. */
-bool statemachine_times_grants(const struct statemachine *sm);
-/* The `granted` of the lease's expiry, at the cluster version under which that will be applied.
- * 0 would match even after a touch, so it becomes 1 once there are touches. */
-raft_index lease_grant_index(const struct lease *lease, uint16_t version);
+/* Returns the value for `granted` in a command that expires this lease.  The result is never 0,
+ * because an expiry with 0 would end the lease even after a touch has restarted it. */
+raft_index lease_grant_index(const struct lease *lease);
 /* The one with the least `term` and then `due_ms`, or NULL. */
 struct lease *statemachine_first_due(const struct statemachine *sm);
 void statemachine_lease_due(struct statemachine *sm, struct lease *lease, raft_term term,

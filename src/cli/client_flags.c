@@ -125,7 +125,7 @@ const struct flag client_flags[] = {
     { "reads", "PERCENT", "percentage of reads in a mixed load", flag_count, AT(bench.reads),
       .fallback = "90", .max = 100, .groups = FLAG_BENCH },
     { "batch", "N", "sets in each request of a batch load", flag_count, AT(bench.batch),
-      .fallback = "100", .min = 1, .max = BATCH_OPS_PORTABLE, .groups = FLAG_BENCH },
+      .fallback = "100", .min = 1, .max = BATCH_OPS_ORDINARY, .groups = FLAG_BENCH },
     { "keys", "N", "number of keys", flag_count, AT(bench.keys), .fallback = "10000", .min = 1,
       .max = 10 * 1000 * 1000, .groups = FLAG_BENCH },
     { "value-size", "SIZE", "size of the values", flag_size, AT(bench.value_size),

@@ -124,15 +124,6 @@ static enum err apply_command(struct statemachine *sm, const struct record *entr
     return err;
 }
 
-/* The rule in force after this entry. */
-static uint16_t next_charge_rule(const struct statemachine *sm, const struct record *entry)
-{
-    struct configuration next;
-    if (entry->kind != RAFT_MEMBERS || configuration_decode(entry->payload, &next) != OK)
-        return sm->mvcc.charge_rule;
-    return charge_rule_of(next.members.version);
-}
-
 static enum err apply_entry(struct statemachine *sm, const struct record *entry, uint64_t *work,
                             struct command_result *result, bool *done)
 {
@@ -140,10 +131,6 @@ static enum err apply_entry(struct statemachine *sm, const struct record *entry,
     *done = false;
     if (!is_running(sm) && sm->mvcc.sub > 0) /* the state was loaded with an unfinished entry */
         return program_roll_back(sm, work);
-    /* The last part of this work must also finish the entry: no flush may come in between. */
-    for (uint16_t rule = next_charge_rule(sm, entry); rule != sm->mvcc.charge_rule;)
-        if (*work == 0 || (err = charges_adopt_rule(sm, rule, work)) != OK)
-            return err;
     if (sm->awaits_jump)
         jump_apply(sm, sm->jump_min_revision, entry->time_ms);
     if (!is_running(sm)) {

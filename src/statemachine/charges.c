@@ -42,38 +42,38 @@ static bool adds_rights(const struct command *command)
 }
 
 /* Its rows outside the tables of keys. */
-static uint64_t rows_charge(uint16_t rule, const struct command *command)
+static uint64_t rows_charge(const struct command *command)
 {
     uint64_t leases = command->type == COMMAND_SET_LEASE;
     struct lease_info lease;
     if (adds_rights(command))
-        return charge_of_row(rule, TABLE_AUTH, 1 + IDENTITY_NAME_MAX, command->subject.size);
+        return state_row_charge(TABLE_AUTH, 1 + IDENTITY_NAME_MAX, command->subject.size);
     if (command->type == COMMAND_IMPORT && command->import.action == IMPORT_SET_LEASES)
         for (struct slice items = command->import.items; import_next_lease(&items, &lease);)
             leases++;
-    return leases * charge_of_row(rule, TABLE_LEASES, LEASE_ID_SIZE, LEASE_ROW_SIZE);
+    return leases * state_row_charge(TABLE_LEASES, LEASE_ID_SIZE, LEASE_ROW_SIZE);
 }
 
 /* Assumes that each put creates its key, and that all branches run.  The claims of pops are left
  * out, because they have an overdraft. */
-static struct growth growth_of(uint16_t rule, const struct command *command)
+static struct growth growth_of(const struct command *command)
 {
-    struct growth all = { .charge = rows_charge(rule, command) };
+    struct growth all = { .charge = rows_charge(command) };
     struct kv_item item;
     for (const struct kv_op *op = command->ops; op != NULL && op < command->ops + command->n; op++)
         if (op->type == KV_SET || op->type == KV_ADD)
-            growth_add_put(&all, rule, op->key.size, NULL, op->value.size, op->lease != 0);
+            growth_add_put(&all, op->key.size, NULL, op->value.size, op->lease != 0);
         else if (op->type == KV_APPEND)
-            growth_add_put(&all, rule, op->key.size + APPEND_SUFFIX_SIZE, NULL, op->value.size,
+            growth_add_put(&all, op->key.size + APPEND_SUFFIX_SIZE, NULL, op->value.size,
                            op->lease != 0);
     if (command->type != COMMAND_IMPORT || command->import.action == IMPORT_SET_LEASES)
         return all;
     for (struct slice items = command->import.items; kv_items_next(&items, &item);) {
         if (item.version == 0)
             continue;
-        growth_add_put(&all, rule, item.key.size, NULL, item.value.size, item.lease != 0);
+        growth_add_put(&all, item.key.size, NULL, item.value.size, item.lease != 0);
         if (command->import.action == IMPORT_LOAD)
-            all.charge += load_surcharge(rule, item.key.size, item.value.size);
+            all.charge += load_surcharge(item.key.size, item.value.size);
     }
     return all;
 }
@@ -102,7 +102,7 @@ uint64_t statemachine_expected_charge(const struct statemachine *sm, const struc
 {
     if (idempotency_has_result(sm, command) || has_branch_that_only_deletes(command))
         return 0;
-    return growth_of(sm->mvcc.charge_rule, command).charge;
+    return growth_of(command).charge;
 }
 
 /* ---- overdrafts */
@@ -112,22 +112,22 @@ static size_t result_size_max(uint32_t ops, size_t value_bytes)
     return (1 + (size_t)ops) * RESULT_HEAD_BYTES + value_bytes;
 }
 
-static uint64_t result_charge(uint16_t rule, size_t size)
+static uint64_t result_charge(size_t size)
 {
-    return charge_of_row(rule, TABLE_IDEMPOTENCY, IDEMPOTENCY_ROW_KEY_MAX, size);
+    return state_row_charge(TABLE_IDEMPOTENCY, IDEMPOTENCY_ROW_KEY_MAX, size);
 }
 
 /* The space that each member keeps for the results of deleting this many keys one by one. */
-static uint64_t result_reserve(uint16_t rule, uint64_t keys)
+static uint64_t result_reserve(uint64_t keys)
 {
-    return min_u64(keys * result_charge(rule, result_size_max(1, 0)), RESULT_RESERVE_BYTES_MAX);
+    return min_u64(keys * result_charge(result_size_max(1, 0)), RESULT_RESERVE_BYTES_MAX);
 }
 
 /* For the result of a command that changes keys.  The amount depends on the keys before
  * the entry, so that it stays the same while a program runs. */
 static uint64_t delete_overdraft(const struct statemachine *sm)
 {
-    return DELETE_OVERDRAFT_BYTES + result_reserve(sm->mvcc.charge_rule, sm->applied_keys);
+    return DELETE_OVERDRAFT_BYTES + result_reserve(sm->applied_keys);
 }
 
 /* ---- checks */
@@ -170,7 +170,7 @@ static enum err check_result(struct statemachine *sm, size_t size, uint64_t over
     if (sm->idempotency.key.size == 0 ||
         idempotency_stored_bytes(sm) + size <= RESULTS_ALWAYS_STORED_BYTES)
         return OK;
-    uint64_t charge = result_charge(sm->mvcc.charge_rule, size);
+    uint64_t charge = result_charge(size);
     return check_charge_limit(sm, charge, overdraft) == OK ? OK : ERR_KEYS_FULL;
 }
 
@@ -185,7 +185,7 @@ enum err charges_begin(struct statemachine *sm, const struct command *command)
 {
     if (command->type == COMMAND_PROGRAM)
         return charges_check_result(sm, command->n, 0);
-    enum err err = charges_check(sm, growth_of(sm->mvcc.charge_rule, command));
+    enum err err = charges_check(sm, growth_of(command));
     return err == OK ? charges_check_result(sm, 1, 0) : err;
 }
 
@@ -204,7 +204,7 @@ void charges_end(struct statemachine *sm, const struct command *command, bool ch
     if (result->replayed || (result->err != OK && !idempotency_stores(result->err)))
         return;
     if (result->err == OK && command->type != COMMAND_PROGRAM) {
-        sm->mvcc.charged += rows_charge(sm->mvcc.charge_rule, command);
+        sm->mvcc.charged += rows_charge(command);
     } else if (!changed_keys && check_result_without_changes(sm, result) != OK) {
         result->err = ERR_KEYS_FULL;
         result->n = 0;
@@ -216,7 +216,7 @@ struct charges charges_now(const struct statemachine *sm)
     const struct mvcc *mvcc = &sm->mvcc;
     return (struct charges){ .charged = mvcc->charged,
                              .prepaid = mvcc->prepaid,
-                             .result_reserve = result_reserve(mvcc->charge_rule, mvcc->keys) };
+                             .result_reserve = result_reserve(mvcc->keys) };
 }
 
 struct state_account statemachine_account(const struct statemachine *sm)
@@ -226,47 +226,4 @@ struct state_account statemachine_account(const struct statemachine *sm)
                                    .data_bytes = sm->mvcc.data_bytes,
                                    .quota = sm->quota,
                                    .durable = sm->durable_charges };
-}
-
-/* ---- a new rule */
-
-static const char RULE_ROW[] = "charge_rule"; /* absent under the first rule */
-
-enum err charges_load(struct statemachine *sm)
-{
-    uint64_t rule = CLUSTER_VERSION_FIRST;
-    enum err err = tables_get_number(&sm->mvcc.tables, RULE_ROW, &rule);
-    if (err == OK && (rule < CLUSTER_VERSION_FIRST || rule > cluster_version_supported() ||
-                      charge_rule_of((uint16_t)rule) != rule))
-        return ERR_CORRUPT;
-    if (err != OK && err != ERR_NOT_FOUND)
-        return err;
-    sm->mvcc.charge_rule = (uint16_t)rule;
-    sm->durable_charges = charges_now(sm);
-    return OK;
-}
-
-/* The state keeps its old rule and totals until the last page, so a flush or a crash in between
- * does no harm. */
-enum err charges_adopt_rule(struct statemachine *sm, uint16_t rule, uint64_t *work)
-{
-    const struct list_query query = { .keys_only = true, .limit = PAGE_KEYS_MAX };
-    struct mvcc *mvcc = &sm->mvcc;
-    struct list_result *page = &sm->recount.page;
-    struct kv_item item;
-    list_result_continue(page);
-    enum err err = mvcc_list(mvcc, mvcc_end(mvcc), &query, page, work);
-    for (size_t at = 0; kv_page_next(&page->items, &at, &item);)
-        sm->recount.prepaid += delete_charge(rule, item.key.size);
-    if (err != OK || !page->complete || page->more)
-        return err;
-
-    tables_put_number(&mvcc->tables, RULE_ROW, rule);
-    /* The members have promised no space for the difference yet, so it counts like a write. */
-    mvcc->charged += excess(sm->recount.prepaid, mvcc->prepaid);
-    mvcc->prepaid = sm->recount.prepaid;
-    mvcc->charge_rule = rule;
-    sm->recount.prepaid = 0;
-    list_result_clear(page);
-    return OK;
 }

@@ -235,8 +235,7 @@ static void remember(struct statemachine *sm, const struct command_result *resul
         new = saved_result_new(&(struct idempotency_row){
             sm->idempotency_owner, idempotency->key, idempotency->fingerprint, now_ms,
             idempotency->window_ms, blob_slice(bytes) });
-        sm->mvcc.charged +=
-            charge_of_row(sm->mvcc.charge_rule, TABLE_IDEMPOTENCY, new->key_size, new->row->size);
+        sm->mvcc.charged += state_row_charge(TABLE_IDEMPOTENCY, new->key_size, new->row->size);
         blob_unref(bytes);
     }
     if (old != NULL)

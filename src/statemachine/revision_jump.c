@@ -48,8 +48,7 @@ void jump_apply(struct statemachine *sm, uint64_t min_revision, uint64_t time_ms
     mvcc_jump(&sm->mvcc, jump_target(&jump, &fault), time_ms);
     tables_put_text(&sm->mvcc.tables, AWAITED_ROW, NO_ROW);
     sm->charge_limit = CHARGE_LIMIT_UNSET; /* other disks promised it */
-    if (statemachine_times_grants(sm))
-        leases_forget_silence(sm); /* the old cluster may have answered later keepalives */
+    leases_forget_silence(sm);             /* the old cluster may have answered later keepalives */
     sm->awaits_jump = false;
     sm->urgent = true;
 }

@@ -196,7 +196,7 @@ enum err statemachine_new(struct state_store *store, struct statemachine **out)
     enum err (*const loaders[])(struct statemachine *) = {
         load_meta,        load_divergence,  members_load,       auth_store_load,
         leases_load,      idempotency_load, configuration_load, jump_load,
-        load_last_backup, import_load,      charges_load,       load_protections,
+        load_last_backup, import_load,      load_protections,
     };
     struct statemachine *sm = memory_new(sizeof *sm);
     enum err err = OK;
@@ -208,6 +208,7 @@ enum err statemachine_new(struct state_store *store, struct statemachine **out)
     sm->run = program_run_new();
     for (size_t i = 0; err == OK && i < sizeof loaders / sizeof loaders[0]; i++)
         err = loaders[i](sm);
+    sm->durable_charges = charges_now(sm);
     tables_end_read(&sm->mvcc.tables);
     /* Keep the stored digest while an entry is unfinished, and after a restore, which removes the
      * configuration. */
@@ -227,7 +228,6 @@ void statemachine_free(struct statemachine *sm)
         return;
     program_run_free(sm->run);
     blob_unref(sm->replayed);
-    list_result_clear(&sm->recount.page);
     members_fini(sm);
     auth_store_fini(sm);
     leases_fini(sm);

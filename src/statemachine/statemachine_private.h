@@ -90,10 +90,6 @@ struct statemachine {
     struct idempotency idempotency; /* borrowed from the entry */
     uint64_t idempotency_owner;
     struct blob *replayed; /* the saved result that `results` points into; or NULL */
-    struct {
-        struct list_result page;
-        uint64_t prepaid; /* for the keys so far */
-    } recount;            /* see charges_adopt_rule */
     struct kv_op ops[PROGRAM_OPS_MAX];
     struct kv_result results[PROGRAM_OPS_MAX]; /* of a command that is not a program */
 };
@@ -138,10 +134,6 @@ enum err charges_check_result(struct statemachine *sm, uint32_t ops, size_t valu
 void charges_end(struct statemachine *sm, const struct command *command, bool changed_keys,
                  struct command_result *result);
 struct charges charges_now(const struct statemachine *sm);
-MUST_CHECK enum err charges_load(struct statemachine *sm);
-/* Computes the prepaid deletes by another rule.  Call again until mvcc.charge_rule is that rule.
- * Returns only the errors of the store. */
-MUST_CHECK enum err charges_adopt_rule(struct statemachine *sm, uint16_t rule, uint64_t *work);
 
 /* ---- members.c */
 

@@ -70,7 +70,7 @@ static enum err check_key(struct check *check, struct slice key, struct slice by
         return ERR_CORRUPT;
     check->data_bytes += key_data_bytes(key.size, &row);
     check->links -= target_checksum(check, key, row.at, true);
-    check->prepaid += delete_charge(check->sm->mvcc.charge_rule, key.size);
+    check->prepaid += delete_charge(key.size);
     enum err err = mvcc_read_change(&check->sm->mvcc, row.at, key, &change, &work);
     if (err != OK)
         return err;

@@ -50,8 +50,9 @@ enum err format_check(const char *path, const char *expected, const char *format
                             "%.200s is in format \"%.30s\", and this program reads \"%s\"; serve "
                             "it with the program that wrote it, and restore a backup of it",
                             path, format, expected);
-    if (text_read_number(slice_text(cluster_version), &version) &&
-        version > cluster_version_supported())
+    if (!text_read_number(slice_text(cluster_version), &version))
+        return OK;
+    if (version < CLUSTER_VERSION_FIRST || version > cluster_version_supported())
         return storage_fail(message, ERR_FOREIGN,
                             "%.200s has cluster version %" PRIu64 ", and this program supports "
                             "only %u; use the version of the program that wrote it",

@@ -13,7 +13,7 @@
 bool format_is_readable(const char *expected, const char *format);
 /* `format` and `cluster_version` are the rows of `meta`
  * in `path`; "": absent.  ERR_FOREIGN, with advice in `message`, for an unreadable format or a
- * cluster version that is too high. */
+ * cluster version that this program does not support. */
 MUST_CHECK enum err format_check(const char *path, const char *expected, const char *format,
                                  const char *cluster_version, char *message);
 

@@ -22,7 +22,7 @@ static void write_seed(const char *target, const char *name, const struct slice 
 
 static void write_frames(const struct samples *samples)
 {
-    struct envelope envelope = { .cluster = 1, .from = 1, .to = 2, .n_frames = 1, .cluster_version = 1 };
+    struct envelope envelope = { .cluster = 1, .from = 1, .to = 2, .n_frames = 1, .cluster_version = CLUSTER_VERSION_FIRST };
     unsigned char head[ENVELOPE_SIZE];
     struct slice all[1 + SAMPLE_FRAMES];
     struct blob *blobs[SAMPLE_FRAMES];

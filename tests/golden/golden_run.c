@@ -120,7 +120,7 @@ static uint64_t checksum_of_rows(void)
 {
     static const char *const names[] = {
         "format", "cluster_version", "applied_index", "applied_term", "revision", "revision_time_ms", "keys",
-        "data_bytes", "prepaid_bytes", "charged_bytes", "charge_rule", "window", "quota", "appended_bytes",
+        "data_bytes", "prepaid_bytes", "charged_bytes", "window", "quota", "appended_bytes",
         "compacted", "compacted_bytes", "compacted_time_ms", "digest", "meta_digest", "puts_digest",
         "configuration", "removed", "timeline", "import", "last_backup_ms",
     };

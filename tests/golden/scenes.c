@@ -537,7 +537,7 @@ static void invalid_commands(void)
     }
 }
 
-/* ---- cluster version 2 */
+/* ---- queues, bounded counters and touches */
 
 static struct kv_op any_queue_step(void)
 {
@@ -652,17 +652,17 @@ static void overdrafts(void)
 }
 
 const struct scene scenes[] = {
-    { "keys and leases", keys_and_leases, 1, false },
-    { "window and quota", charge_limit_and_quota, 1, false },
-    { "permissions", permissions, 1, false },
-    { "imports", imports, 1, false },
-    { "sizes", sizes, 1, true },
-    { "limits", limits, 1, true },
-    { "work limits", work_limits, 1, false },
-    { "sharing leases", sharing_leases, 1, true },
-    { "sharing results", sharing_results, 1, true },
-    { "sharing result bytes", sharing_result_bytes, 1, true },
-    { "invalid commands", invalid_commands, 1, true },
+    { "keys and leases", keys_and_leases, 2, false },
+    { "window and quota", charge_limit_and_quota, 2, false },
+    { "permissions", permissions, 2, false },
+    { "imports", imports, 2, false },
+    { "sizes", sizes, 2, true },
+    { "limits", limits, 2, true },
+    { "work limits", work_limits, 2, false },
+    { "sharing leases", sharing_leases, 2, true },
+    { "sharing results", sharing_results, 2, true },
+    { "sharing result bytes", sharing_result_bytes, 2, true },
+    { "invalid commands", invalid_commands, 2, true },
     { "queues", queues, 2, false },
     { "long programs", long_programs, 2, true },
     { "times to live", times_to_live, 2, false },

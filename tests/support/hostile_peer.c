@@ -131,7 +131,7 @@ static struct blob *a_configuration(struct hostile *h)
         memset(&c, 0, sizeof c);
         c.members.n = 1 + (uint32_t)hostile_random(h, MEMBERS_MAX);
         c.members.joint = one_in(h, 3);
-        c.members.version = one_in(h, 8) ? 2 : CLUSTER_VERSION_FIRST;
+        c.members.version = one_in(h, 8) ? CLUSTER_VERSION_NEWEST : CLUSTER_VERSION_FIRST;
         for (uint32_t i = 0; i < c.members.n; i++) {
             struct raft_member *m = &c.members.at[i];
             bool known = i < h->n_ids && !one_in(h, 3);

@@ -227,7 +227,7 @@ static const struct kv_item *change(struct run *run, struct slice name, const st
         model->data_bytes -= KEY_OVERHEAD + name.size + old->value.size;
     if (value != NULL) {
         model->data_bytes += KEY_OVERHEAD + name.size + value->size;
-        model->charged += change_row_charge(CLUSTER_VERSION_FIRST, &(struct change_row) {
+        model->charged += change_row_charge(&(struct change_row) {
             .key = name, .value = *value, .version = 1, .lease = lease, .replaces = old != NULL });
         new.value = blob_copy(*value);
         new.item.value = blob_slice(new.value);

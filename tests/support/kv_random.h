@@ -21,7 +21,7 @@ struct kv_random {
     uint32_t range_every;   /* deletes */
     uint64_t next_lease;    /* for a key with a time to live */
     bool reverts;           /* some programs are reverts; set by the user */
-    bool queues;            /* the same for what cluster version 2 has added */
+    bool queues;            /* the same for queues, bounded counters and touches */
 };
 
 void kv_random_init(struct kv_random *random, uint64_t seed);

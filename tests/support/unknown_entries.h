@@ -17,7 +17,7 @@ static inline struct blob *unknown_payload(int i)
     const struct kv_op put = { KV_SET, .key = slice_text("key") };
     const struct auth_edit edit = { .kind = EDIT_ADD_ROLE, .role = slice_text("r") };
     const struct configuration one = {
-        .members = { .n = 1, .version = 1, .at = { { .id = 1, .voter = true, .incarnation = 1 } } },
+        .members = { .n = 1, .version = CLUSTER_VERSION_FIRST, .at = { { .id = 1, .voter = true, .incarnation = 1 } } },
         .raft_addr = { "h:1" }
     };
     switch (i) {

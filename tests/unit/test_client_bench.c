@@ -113,7 +113,7 @@ START_TEST(a_batch_fits_into_a_request)
 {
     char prefix[HOLDFAST_KEY_MAX - BENCH_KEY_DIGITS];
     memset(prefix, '\n', sizeof prefix); /* as JSON it needs escapes */
-    ck_assert_uint_eq(bench_batch_max(&bench), BATCH_OPS_PORTABLE);
+    ck_assert_uint_eq(bench_batch_max(&bench), BATCH_OPS_ORDINARY);
     bench.plan.value_size = 64 * 1024;
     ck_assert_uint_eq(bench_batch_max(&bench), 23);
     bench.plan.value_size = HOLDFAST_VALUE_MAX;

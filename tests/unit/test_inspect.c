@@ -126,7 +126,7 @@ END_TEST
 
 START_TEST(configurations_are_shown_with_pending_changes)
 {
-    struct configuration c = { .members = { .n = 3, .joint = true, .version = 1 } };
+    struct configuration c = { .members = { .n = 3, .joint = true, .version = CLUSTER_VERSION_FIRST } };
     const struct raft_member members[] = { { 1, true, true, false, false, 11 },
                                            { 2, false, true, true, false, 12 },
                                            { 3, false, false, false, false, 0 } };

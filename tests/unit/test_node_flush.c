@@ -36,11 +36,11 @@ static void written(struct op *op)
 /* Sets `n` new keys; done when this returns. */
 static void set_keys(struct cluster *cluster, uint32_t *next, uint32_t n)
 {
-    static char names[BATCH_OPS_PORTABLE][16];
-    static struct kv_op ops[BATCH_OPS_PORTABLE];
+    static char names[BATCH_OPS_ORDINARY][16];
+    static struct kv_op ops[BATCH_OPS_ORDINARY];
     uint32_t batches = 0, done = 0;
     while (n > 0) {
-        uint32_t size = n < BATCH_OPS_PORTABLE ? n : BATCH_OPS_PORTABLE;
+        uint32_t size = n < BATCH_OPS_ORDINARY ? n : BATCH_OPS_ORDINARY;
         for (uint32_t i = 0; i < size; i++) {
             snprintf(names[i], sizeof names[i], "%08u", (*next)++);
             ops[i] = (struct kv_op){ .type = KV_SET, .key = slice_text(names[i]), .value = slice_text("v") };

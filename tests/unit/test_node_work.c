@@ -8,7 +8,7 @@
 #include <time.h>
 
 enum {
-    KEYS = 50 * BATCH_OPS_PORTABLE,
+    KEYS = 50 * BATCH_OPS_ORDINARY,
     RANGES = PROGRAM_RANGES_MAX - 1,
     LEASE = 7,
     TOKEN = 9,
@@ -106,9 +106,9 @@ static enum err run(struct blob *command)
 
 static struct slice key_of(uint32_t i)
 {
-    static char keys[BATCH_OPS_PORTABLE][16];
-    sprintf(keys[i % BATCH_OPS_PORTABLE], "k%07u", i);
-    return slice_text(keys[i % BATCH_OPS_PORTABLE]);
+    static char keys[BATCH_OPS_ORDINARY][16];
+    sprintf(keys[i % BATCH_OPS_ORDINARY], "k%07u", i);
+    return slice_text(keys[i % BATCH_OPS_ORDINARY]);
 }
 
 static void fill(uint32_t n, uint64_t lease)
@@ -116,9 +116,9 @@ static void fill(uint32_t n, uint64_t lease)
     if (lease != 0)
         run(command_encode_lease(&(struct lease_info){ .id = lease, .ttl_ms = INT32_MAX }));
     for (uint32_t i = 0; i < n; i++) {
-        ops[i % BATCH_OPS_PORTABLE] = (struct kv_op){ KV_SET, .key = key_of(i), .value = { "0", 1 }, .lease = lease };
-        if ((i + 1) % BATCH_OPS_PORTABLE == 0)
-            ck_assert_int_eq(run(batch_of(ops, BATCH_OPS_PORTABLE)), OK);
+        ops[i % BATCH_OPS_ORDINARY] = (struct kv_op){ KV_SET, .key = key_of(i), .value = { "0", 1 }, .lease = lease };
+        if ((i + 1) % BATCH_OPS_ORDINARY == 0)
+            ck_assert_int_eq(run(batch_of(ops, BATCH_OPS_ORDINARY)), OK);
     }
     flush();
 }
@@ -166,12 +166,12 @@ START_TEST(counts_numbers_and_claims_end_at_the_limit)
     EXPECT_WRITE(repeat(op_set("x", ""), count, RANGES), ERR_TOO_LARGE, PROGRAM_READ_MAX);
     EXPECT_WRITE(repeat(op_set("x", ""), guard(SCOPE_PREFIX, ASPECT_NUMBER), RANGES), ERR_TOO_LARGE, PROGRAM_READ_MAX);
     EXPECT_WRITE(program_of(claim), OK, PER_KEY);
-    for (uint32_t i = 0; i < 4 * BATCH_OPS_PORTABLE; i++) {
-        static char names[4 * BATCH_OPS_PORTABLE][16];
+    for (uint32_t i = 0; i < 4 * BATCH_OPS_ORDINARY; i++) {
+        static char names[4 * BATCH_OPS_ORDINARY][16];
         sprintf(names[i], "c%07u", i);
         ops[i] = op_set(names[i], "");
     }
-    ck_assert_int_eq(run(batch_of(ops, 4 * BATCH_OPS_PORTABLE)), OK);
+    ck_assert_int_eq(run(batch_of(ops, 4 * BATCH_OPS_ORDINARY)), OK);
     flush();
     EXPECT_WRITE(repeat(claim, claim, RANGES), ERR_TOO_LARGE, PROGRAM_READ_MAX);
     one_node_free(one);
@@ -185,7 +185,7 @@ START_TEST(a_comparison_reads_no_key_after_the_one_that_decides_it)
                               guard(SCOPE_PREFIX, ASPECT_VALUE) };
     guards[1].relation = guards[2].relation = RELATION_LT;
     start();
-    fill(BATCH_OPS_PORTABLE, 0);
+    fill(BATCH_OPS_ORDINARY, 0);
     for (int i = 0; i < 3; i++) /* one search for the key, and one for its value */
         EXPECT_WRITE(repeat(op_set("x", ""), guards[i], RANGES), OK, (RANGES + 2) * 2 * SEARCH);
     one_node_free(one);
@@ -214,7 +214,7 @@ START_TEST(comparisons_of_the_largest_value_end_at_the_limit)
     start();
     ck_assert_int_eq(run(program_of(op_set("k", memset(value, 'v', VALUE_SIZE_MAX)))), OK);
     flush();
-    EXPECT_WRITE(repeat(op_set("x", ""), guard(SCOPE_KEY, ASPECT_VALUE), BATCH_OPS_PORTABLE - 1),
+    EXPECT_WRITE(repeat(op_set("x", ""), guard(SCOPE_KEY, ASPECT_VALUE), BATCH_OPS_ORDINARY - 1),
                  ERR_TOO_LARGE, PROGRAM_READ_MAX + WORK_SLICE);
     one_node_free(one);
 }
@@ -313,10 +313,10 @@ END_TEST
 START_TEST(a_program_authorizes_a_lease_once)
 {
     start();
-    fill(BATCH_OPS_PORTABLE, LEASE);
+    fill(BATCH_OPS_ORDINARY, LEASE);
     permit_each_key();
-    struct blob *puts = batch_of(ops, BATCH_OPS_PORTABLE);
-    EXPECT_WRITE(command_encode_as_user(TOKEN, 0, blob_slice(puts)), OK, BATCH_OPS_PORTABLE * PER_KEY);
+    struct blob *puts = batch_of(ops, BATCH_OPS_ORDINARY);
+    EXPECT_WRITE(command_encode_as_user(TOKEN, 0, blob_slice(puts)), OK, BATCH_OPS_ORDINARY * PER_KEY);
     blob_unref(puts);
     one_node_free(one);
 }
@@ -380,7 +380,7 @@ START_TEST(all_kinds_of_work_together_share_one_budget)
     start();
     fill(KEYS, 0);
     fill(KEYS, LEASE);
-    uint64_t revision = statemachine_revision(node->sm) - KEYS / BATCH_OPS_PORTABLE / 2;
+    uint64_t revision = statemachine_revision(node->sm) - KEYS / BATCH_OPS_ORDINARY / 2;
     ck_assert_int_eq(run(command_encode_compact(revision)), OK);
     node_demand_flush(node, 0, revision);
     for (int i = 0; i < EACH; i++) {

@@ -348,7 +348,7 @@ END_TEST
 
 static void apply_configuration(struct machine *m, uint32_t n_members)
 {
-    struct configuration c = { .members = { .n = n_members, .version = 1 }, .raft_addr = { "h:1", "h:2" } };
+    struct configuration c = { .members = { .n = n_members, .version = CLUSTER_VERSION_FIRST }, .raft_addr = { "h:1", "h:2" } };
     for (uint32_t i = 0; i < n_members; i++)
         c.members.at[i] = (struct raft_member){ .id = 1 + i, .voter = true, .incarnation = 9 };
     struct blob *payload = configuration_encode(&c);

@@ -114,7 +114,7 @@ static struct kv_op touch(const char *key, uint64_t ttl_ms)
 
 static struct blob *expiry_of(struct machine *m, uint64_t id)
 {
-    raft_index granted = lease_grant_index(statemachine_lease(m->sm, id), 2);
+    raft_index granted = lease_grant_index(statemachine_lease(m->sm, id));
     return command_encode_expiry(&(struct lease_info){ .id = id, .granted = granted });
 }
 
@@ -128,31 +128,6 @@ START_TEST(an_expiry_that_was_proposed_before_a_touch_fails)
     ck_assert_int_eq(machine_apply(&m, expiry)->err, ERR_NO_LEASE);
     ck_assert_int_eq(machine_apply(&m, expiry_of(&m, 21))->err, OK);
     ck_assert_ptr_null(value_of(&m, "a"));
-    machine_fini(&m);
-}
-END_TEST
-
-/* Its keepalives were not logged, so only the next term can time it.  Nor did a key's own lease record its grant. */
-START_TEST(a_lease_of_cluster_version_1_keeps_the_old_rule_until_it_is_touched)
-{
-    struct configuration members = { .members = { .n = 1, .version = 1, .at = { { .id = 2, .voter = true, .incarnation = 1 } } },
-                                     .raft_addr = { "node:9001" } };
-    struct machine m;
-    machine_init(&m);
-    statemachine_bootstrap(m.sm, &members);
-    grant(&m, 7);
-    attach(&m, "a", 21, 5000);
-    struct blob *expiry = expiry_of(&m, 21); /* by a leader that has logged the new version, but not applied it */
-    members.members.version = 2;
-    struct blob *finalize = configuration_encode(&members);
-    m.log = memory_grow(m.log, 4, sizeof *m.log);
-    m.log[m.last++] = finalize;
-    ck_assert_int_eq(statemachine_apply(m.sm, &(struct record){ m.last, 1, RAFT_MEMBERS, .payload = blob_slice(finalize) }, &m.result), OK);
-    machine_apply(&m, command_encode_lease_time(100, m.last));
-    ck_assert_uint_eq(statemachine_silent_ttl_ms(m.sm, 1), UINT64_MAX);
-    ck_assert_int_eq(machine_apply(&m, program_of(touch("a", 9000)))->err, OK);
-    ck_assert_int_eq(machine_apply(&m, expiry)->err, ERR_NO_LEASE);
-    ck_assert_uint_eq(statemachine_silent_ttl_ms(m.sm, 1), 9000);
     machine_fini(&m);
 }
 END_TEST
@@ -407,7 +382,6 @@ int main(void)
         a_plain_put_detaches_a_key_from_its_lease_and_an_increment_does_not,
         each_put_with_a_ttl_creates_a_new_lease,
         an_expiry_that_was_proposed_before_a_touch_fails,
-        a_lease_of_cluster_version_1_keeps_the_old_rule_until_it_is_touched,
         a_new_lease_is_timed_only_after_its_grant,
         a_failed_transaction_attaches_and_detaches_no_key,
         a_crash_forgets_no_key_of_a_lease,

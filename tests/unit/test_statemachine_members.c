@@ -4,7 +4,7 @@
 
 static struct configuration simple(const raft_id *voters, uint32_t n)
 {
-    struct configuration configuration = { .members = { .n = n, .version = 1 } };
+    struct configuration configuration = { .members = { .n = n, .version = CLUSTER_VERSION_FIRST } };
     for (uint32_t i = 0; i < n; i++) {
         configuration.members.at[i] = (struct raft_member){ .id = voters[i], .voter = true, .incarnation = 9 };
         snprintf(configuration.raft_addr[i], sizeof configuration.raft_addr[i], "host%u:9001",
@@ -94,7 +94,7 @@ END_TEST
 START_TEST(the_largest_configuration_survives)
 {
     struct machine m;
-    struct configuration large = { .members = { .n = MEMBERS_MAX, .joint = true, .version = 1 } };
+    struct configuration large = { .members = { .n = MEMBERS_MAX, .joint = true, .version = CLUSTER_VERSION_FIRST } };
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         large.members.at[i] = (struct raft_member){ .id = UINT64_MAX - i, .voter = i < VOTERS_MAX,
                                                     .old_voter = i < VOTERS_MAX, .incarnation = UINT64_MAX };

@@ -204,11 +204,11 @@ static inline void machine_compact(struct machine *m, uint64_t revision)
 /* Applies `op` to the keys <prefix>0000000, <prefix>0000001 and so on, in large programs. */
 static inline void apply_to_many(struct machine *m, struct kv_op op, const char *prefix, uint32_t n)
 {
-    static struct kv_op ops[BATCH_OPS_PORTABLE];
-    static char keys[BATCH_OPS_PORTABLE][32];
+    static struct kv_op ops[BATCH_OPS_ORDINARY];
+    static char keys[BATCH_OPS_ORDINARY][32];
     for (uint32_t done = 0; done < n;) {
         uint32_t part = 0;
-        for (; part < BATCH_OPS_PORTABLE && done < n; part++, done++) {
+        for (; part < BATCH_OPS_ORDINARY && done < n; part++, done++) {
             snprintf(keys[part], sizeof keys[part], "%s%07u", prefix, done);
             ops[part] = op;
             ops[part].key = slice_text(keys[part]);

@@ -12,7 +12,7 @@ static struct configuration sample(void)
         { .id = 4 },
     };
     sample.members.n = 4;
-    sample.members.version = 1;
+    sample.members.version = CLUSTER_VERSION_FIRST;
     sample.members.joint = true;
     memcpy(sample.members.at, at, sizeof at);
     for (uint32_t i = 0; i < 4; i++)
@@ -55,7 +55,7 @@ START_TEST(configurations_round_trip)
 {
     struct configuration one = sample();
     expect_round_trip(&one);
-    one = (struct configuration){ .members = { .n = 1, .version = 1, .at = { one.members.at[2] } } };
+    one = (struct configuration){ .members = { .n = 1, .version = CLUSTER_VERSION_FIRST, .at = { one.members.at[2] } } };
     memset(one.raft_addr[0], 'a', ADDRESS_MAX);
     memcpy(one.raft_addr[0] + ADDRESS_MAX - 2, ":1", 2);
     expect_round_trip(&one);
@@ -75,7 +75,7 @@ START_TEST(a_configuration_matches_the_golden_bytes)
     configuration.members.joint = false;
     configuration.members.at[0].old_voter = false;
     struct blob *blob = configuration_encode(&configuration);
-    expect_hex(blob_slice(blob), "0000010001000000"
+    expect_hex(blob_slice(blob), "0000020001000000"
                                  "010000000000000000000000000000000100000000000a00"
                                  "686f7374303a393030300b00000000000000");
     blob_unref(blob);
@@ -114,7 +114,7 @@ static void make_invalid(struct configuration *c, int how)
     case 10: c->stays[0] = true; break;                        /* a voter that stays a learner */
     case 11: c->replaces[3] = 4; break;                        /* itself */
     case 12: c->replaces[2] = 1; break;                        /* a voter has done it already */
-    case 13: c->members.version = 0; break;
+    case 13: c->members.version = CLUSTER_VERSION_FIRST - 1; break;
     case 14: c->members.at[0].witness = true; break;           /* the old voters have no data */
     case 15: c->members.at[1].voter = c->members.at[2].witness = true, c->members.at[1].leaving = false; break;
     default:

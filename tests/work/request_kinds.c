@@ -22,7 +22,7 @@ static uint32_t draw_steps(struct draw *draw, bool with_values)
 {
     const struct dataset_shape *shape = draw->data->shape;
     uint32_t step_bytes = shape->key_size + (with_values ? shape->value_size : 0);
-    uint32_t steps = DRAW(draw, "steps", 1, 15, 16, 256, BATCH_OPS_PORTABLE - 1, 4096);
+    uint32_t steps = DRAW(draw, "steps", 1, 15, 16, 256, BATCH_OPS_ORDINARY - 1, 4096);
     return (uint32_t)min_u64(steps, 1 + PROGRAM_BYTES_MAX / step_bytes);
 }
 
@@ -181,7 +181,7 @@ static void lists_in_a_program(struct draw *draw, struct request *request)
 static void appends(struct draw *draw, struct request *request)
 {
     const struct kv_op append = { KV_APPEND, SCOPE_PREFIX, .key = slice_text("queue/") };
-    request_repeat(request, append, DRAW(draw, "steps", 1, BATCH_OPS_PORTABLE));
+    request_repeat(request, append, DRAW(draw, "steps", 1, BATCH_OPS_ORDINARY));
 }
 
 static void pops(struct draw *draw, struct request *request)
@@ -215,7 +215,7 @@ static void trials(struct draw *draw, struct request *request)
     for (uint32_t i = 0; i < n; i++)
         steps[i] = (struct kv_op){ KV_DELETE, SCOPE_PREFIX, .key = slice_text(EMPTY_PREFIX) };
     steps[n++] = (struct kv_op){ KV_DELETE, SCOPE_PREFIX, .key = ALL_KEYS };
-    for (uint32_t i = 0; i < gets && n < BATCH_OPS_PORTABLE; i++)
+    for (uint32_t i = 0; i < gets && n < BATCH_OPS_ORDINARY; i++)
         steps[n++] = (struct kv_op){ KV_GET, .key = dataset_key(draw->data, i),
                                      .condition = CONDITION_EXISTS };
     request->op.type = OP_WRITE;
@@ -389,7 +389,7 @@ static void watch_many_other_ranges(struct draw *draw)
 static void puts_of_the_first_key(struct draw *draw, struct request *request)
 {
     const struct kv_op put = { KV_SET, .key = dataset_key(draw->data, 0) };
-    request_repeat(request, put, BATCH_OPS_PORTABLE);
+    request_repeat(request, put, BATCH_OPS_ORDINARY);
 }
 
 /* ---- leases */

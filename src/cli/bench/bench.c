@@ -77,8 +77,8 @@ static int change_keys(struct bench *bench, struct session *session, struct prog
                        enum holdfast_op_type type)
 {
     bool creates = type == HOLDFAST_OP_SET;
-    uint64_t max = creates ? bench_batch_max(bench) : BATCH_OPS_PORTABLE, done = 0;
-    uint32_t numbers[BATCH_OPS_PORTABLE], next = 0;
+    uint64_t max = creates ? bench_batch_max(bench) : BATCH_OPS_ORDINARY, done = 0;
+    uint32_t numbers[BATCH_OPS_ORDINARY], next = 0;
     int status = COMMAND_OK;
     while (next < bench->plan.keys && status == COMMAND_OK &&
            !(creates && atomic_load(&interrupted))) {

@@ -25,7 +25,7 @@ enum {
 /* splitmix64 at the given position in the seed's sequence. */
 static uint64_t random_at(const struct bench_plan *plan, uint64_t request, uint64_t i)
 {
-    uint64_t x = plan->seed + (request * (BATCH_OPS_PORTABLE + 1) + i + 1) * 0x9e3779b97f4a7c15u;
+    uint64_t x = plan->seed + (request * (BATCH_OPS_ORDINARY + 1) + i + 1) * 0x9e3779b97f4a7c15u;
     x = (x ^ x >> 30) * 0xbf58476d1ce4e5b9u;
     x = (x ^ x >> 27) * 0x94d049bb133111ebu;
     return x ^ x >> 31;
@@ -35,7 +35,7 @@ bool bench_is_read(const struct bench_plan *plan, uint64_t request)
 {
     return plan->kind == BENCH_GET ||
            (plan->kind == BENCH_MIXED &&
-            random_at(plan, request, BATCH_OPS_PORTABLE) % 100 < plan->reads);
+            random_at(plan, request, BATCH_OPS_ORDINARY) % 100 < plan->reads);
 }
 
 uint64_t bench_key_number(const struct bench_plan *plan, uint64_t request, uint64_t i)
@@ -60,7 +60,7 @@ uint64_t bench_batch_max(const struct bench *bench)
     uint64_t one = JSON_OF_BATCH + JSON_OF_BYTE * bench->prefix.size + BENCH_KEY_DIGITS +
                    bench->plan.value_size;
     uint64_t max = (REQUEST_SIZE_DEFAULT - JSON_OF_BATCH) / one;
-    return max == 0 ? 1 : max < BATCH_OPS_PORTABLE ? max : BATCH_OPS_PORTABLE;
+    return max == 0 ? 1 : max < BATCH_OPS_ORDINARY ? max : BATCH_OPS_ORDINARY;
 }
 
 /* `out` has space for the prefix, the digits and a NUL. */
@@ -78,7 +78,7 @@ struct holdfast_result *bench_send_batch(struct holdfast *db, struct bench *benc
                                          const uint32_t *numbers, size_t n,
                                          enum holdfast_op_type type)
 {
-    struct holdfast_op ops[BATCH_OPS_PORTABLE];
+    struct holdfast_op ops[BATCH_OPS_ORDINARY];
     size_t key_size = bench->prefix.size + BENCH_KEY_DIGITS + 1;
     char *keys = memory_new_array(n + 1, key_size);
     for (size_t i = 0; i < n; i++) {
@@ -97,7 +97,7 @@ static struct holdfast_result *send_request(struct holdfast *db, struct bench *b
 {
     const struct bench_plan *plan = &bench->plan;
     if (plan->kind == BENCH_BATCH) {
-        uint32_t numbers[BATCH_OPS_PORTABLE];
+        uint32_t numbers[BATCH_OPS_ORDINARY];
         for (uint64_t i = 0; i < plan->batch; i++)
             numbers[i] = (uint32_t)bench_key_number(plan, request, i);
         return bench_send_batch(db, bench, numbers, plan->batch, HOLDFAST_OP_SET);

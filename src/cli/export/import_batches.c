@@ -21,7 +21,7 @@
 
 enum {
     THREADS = 4,
-    BATCH_KEYS = BATCH_OPS_PORTABLE / 2, /* each has a comparison */
+    BATCH_KEYS = BATCH_OPS_ORDINARY / 2, /* each has a comparison */
     BATCH_BYTES = 512 * 1024,            /* fits every --max-request-size */
     BATCH_LEASES = 32, /* granting them must take less than the shortest time to live */
     PARALLEL_VALUE_MAX = 2 * 1024 * 1024, /* only one thread at a time holds a larger value */

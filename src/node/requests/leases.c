@@ -84,8 +84,7 @@ static bool lease_clock_run(struct node *node)
         clock->has_inherited = false;
         clock->counted_ms = now_ms;
     } else if (now_ms >= deadline_ms) {
-        struct blob *command = command_encode_lease_time(
-            now_ms - clock->counted_ms, statemachine_times_grants(node->sm) ? last : 0);
+        struct blob *command = command_encode_lease_time(now_ms - clock->counted_ms, last);
         clock->counted_ms = now_ms;
         writes_submit_own(node, command, now_ms + node_retry_ms(node), NULL, NULL);
     }
@@ -280,8 +279,7 @@ static bool is_suspended(struct node *node, uint64_t now_ms)
 static void propose_expiry(struct node *node, struct lease *lease, uint64_t now_ms)
 {
     struct lease_info info = lease->info;
-    /* The version of the log's end, which admits touches; the applied one may be older. */
-    info.granted = lease_grant_index(lease, configs_current(node)->members.version);
+    info.granted = lease_grant_index(lease);
     node->stats.leases_expired += lease->ending != node->term;
     lease->ending = node->term;
     statemachine_lease_due(node->sm, lease, node->term, now_ms + node_retry_ms(node));

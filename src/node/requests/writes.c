@@ -167,7 +167,7 @@ static void admit(struct node *node, struct op *op, bool has_waited)
         op->write.charge = statemachine_expected_charge(node->sm, &command);
     op->write.is_revert = command.n > 0 && command.ops[0].type == KV_REVERT;
     /* A revert's reads are not counted, and a long program's allowance grows with its length. */
-    if (op->write.is_revert || command.n > BATCH_OPS_PORTABLE + 1)
+    if (op->write.is_revert || command.n > BATCH_OPS_ORDINARY + 1)
         op->write.cost = EXPENSIVE_READS;
     bool is_next = has_waited || op->write.charge == 0 || TAILQ_EMPTY(&w->queues[NO_SPACE]);
     if (is_next && charge_limit_admits(node, op, w->pending_charge))

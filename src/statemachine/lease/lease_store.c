@@ -164,19 +164,11 @@ static void forget(struct leases *leases, struct entry *entry)
 
 /* ---- with their rows */
 
-bool statemachine_times_grants(const struct statemachine *sm)
-{
-    return version_rules(statemachine_version(sm))->times_grants;
-}
-
 /* ERR_TOO_LARGE: there are too many. */
 static enum err create(struct statemachine *sm, const struct lease_info *info)
 {
-    struct lease lease = { .info = *info, .renewal = sm->term };
-    if (statemachine_times_grants(sm)) {
-        lease.info.granted = sm->applied + 1;
-        lease.renewal = LEASE_NEW;
-    }
+    struct lease lease = { .info = *info, .renewal = LEASE_NEW };
+    lease.info.granted = sm->applied + 1;
     if (!budget_allows(&sm->leases->budget, CLIENT_IDENTITY | info->owner, 1))
         return ERR_TOO_LARGE;
     save(sm, NULL, &lease);
@@ -423,9 +415,9 @@ void leases_grant(struct statemachine *sm, const struct command *command,
     result->n = 1;
 }
 
-raft_index lease_grant_index(const struct lease *lease, uint16_t version)
+raft_index lease_grant_index(const struct lease *lease)
 {
-    return max_u64(lease->info.granted, version_rules(version)->times_grants ? 1 : 0);
+    return max_u64(lease->info.granted, 1);
 }
 
 enum err leases_check_end(const struct statemachine *sm, const struct command *command)
@@ -435,7 +427,7 @@ enum err leases_check_end(const struct statemachine *sm, const struct command *c
         return ERR_NO_LEASE;
     if (command->if_unused && entry->lease.n_keys > 0)
         return ERR_CONDITION_FAILED;
-    raft_index granted = lease_grant_index(&entry->lease, statemachine_version(sm));
+    raft_index granted = lease_grant_index(&entry->lease);
     return command->lease.granted == 0 || command->lease.granted == granted ? OK : ERR_NO_LEASE;
 }
 

@@ -44,7 +44,6 @@ struct mvcc {
     uint32_t sub;                         /* its changes so far */
     uint64_t keys, data_bytes;            /* live keys, and their key_data_bytes */
     uint64_t charged, prepaid;            /* see struct charges */
-    uint16_t charge_rule;                 /* by which `prepaid` was computed */
     uint64_t offset;                      /* change_row_weight of all changes ever made */
     uint64_t puts_sum;                    /* put_checksum of all puts ever made, for the digest */
     uint64_t time_ms;                     /* that its changes get: see mvcc_set_time */

@@ -166,11 +166,10 @@ bool change_row_is_indexed(const struct change_row *change)
 
 /* ---- charges */
 
-uint64_t delete_charge(uint16_t rule, size_t key_size)
+uint64_t delete_charge(size_t key_size)
 {
-    return charge_of_row(rule, TABLE_REVISIONS, POSITION_SIZE,
-                         head_size(FLAG_PREVIOUS) + key_size) +
-           charge_of_row(rule, TABLE_DELETED, key_size, POSITION_SIZE);
+    return state_row_charge(TABLE_REVISIONS, POSITION_SIZE, head_size(FLAG_PREVIOUS) + key_size) +
+           state_row_charge(TABLE_DELETED, key_size, POSITION_SIZE);
 }
 
 static size_t put_row_max(size_t key_size, size_t value_size)
@@ -178,34 +177,31 @@ static size_t put_row_max(size_t key_size, size_t value_size)
     return head_size(FLAG_PUT | FLAG_LEASE | FLAG_PREVIOUS) + key_size + value_size;
 }
 
-static uint64_t put_charge(uint16_t rule, size_t key_size, size_t value_size, bool creates,
-                           bool has_lease)
+static uint64_t put_charge(size_t key_size, size_t value_size, bool creates, bool has_lease)
 {
     size_t change_size = put_row_max(key_size, value_size);
-    uint64_t charge = charge_of_row(rule, TABLE_REVISIONS, POSITION_SIZE, change_size) +
-                      charge_of_row(rule, TABLE_VERSIONS, 2 + key_size + POSITION_SIZE, 0);
+    uint64_t charge = state_row_charge(TABLE_REVISIONS, POSITION_SIZE, change_size) +
+                      state_row_charge(TABLE_VERSIONS, 2 + key_size + POSITION_SIZE, 0);
     if (creates)
-        charge += charge_of_row(rule, TABLE_KEYS, key_size, INDEX_ROW_MAX) +
-                  delete_charge(rule, key_size);
+        charge += state_row_charge(TABLE_KEYS, key_size, INDEX_ROW_MAX) + delete_charge(key_size);
     if (has_lease) /* which may be a new one, for this key alone */
-        charge += charge_of_row(rule, TABLE_LEASE_KEYS, LEASE_ID_SIZE + key_size, 0) +
-                  charge_of_row(rule, TABLE_LEASES, LEASE_ID_SIZE, LEASE_ROW_SIZE);
+        charge += state_row_charge(TABLE_LEASE_KEYS, LEASE_ID_SIZE + key_size, 0) +
+                  state_row_charge(TABLE_LEASES, LEASE_ID_SIZE, LEASE_ROW_SIZE);
     return charge;
 }
 
-uint64_t change_row_charge(uint16_t rule, const struct change_row *change)
+uint64_t change_row_charge(const struct change_row *change)
 {
     if (change->version == 0)
         return 0;
-    return put_charge(rule, change->key.size, change->value.size, !change->replaces,
-                      change->lease != 0);
+    return put_charge(change->key.size, change->value.size, !change->replaces, change->lease != 0);
 }
 
-uint64_t load_surcharge(uint16_t rule, size_t key_size, size_t value_size)
+uint64_t load_surcharge(size_t key_size, size_t value_size)
 {
     size_t size = put_row_max(key_size, value_size);
-    uint64_t inserted = charge_of_row(rule, TABLE_KEYS, POSITION_SIZE, size);
-    uint64_t appended = charge_of_row(rule, TABLE_REVISIONS, POSITION_SIZE, size);
+    uint64_t inserted = state_row_charge(TABLE_KEYS, POSITION_SIZE, size);
+    uint64_t appended = state_row_charge(TABLE_REVISIONS, POSITION_SIZE, size);
     return excess(inserted, appended);
 }
 
@@ -214,11 +210,11 @@ uint64_t key_data_bytes(size_t key_size, const struct index_row *row)
     return row != NULL ? KEY_OVERHEAD + key_size + row->value_size : 0;
 }
 
-void growth_add_put(struct growth *growth, uint16_t rule, size_t key_size,
-                    const struct index_row *before, size_t value_size, bool has_lease)
+void growth_add_put(struct growth *growth, size_t key_size, const struct index_row *before,
+                    size_t value_size, bool has_lease)
 {
     const struct index_row after = { .value_size = (uint32_t)value_size };
-    growth->charge += put_charge(rule, key_size, value_size, before == NULL, has_lease);
+    growth->charge += put_charge(key_size, value_size, before == NULL, has_lease);
     growth->data_bytes +=
         (int64_t)(key_data_bytes(key_size, &after) - key_data_bytes(key_size, before));
 }

@@ -3,10 +3,9 @@
 #ifndef STATEMACHINE_MVCC_ROWS_H
 #define STATEMACHINE_MVCC_ROWS_H
 
-#include "charge_rule.h"
-
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
+#include <holdfast/storage.h>
 
 /* ---- positions, in a form that sorts bytewise: the key in TABLE_REVISIONS, and the row in
  * TABLE_DELETED */
@@ -57,15 +56,15 @@ enum { VERSION_STRIDE = 32 };
 bool change_row_is_indexed(const struct change_row *change);
 
 /* ---- charges: the most that a change adds to the file, over all tables.  They depend only on the
- * change and the rule (charge_rule.h), never on what a node has swept. */
+ * change, never on what a node has swept. */
 
 enum { LEASE_ID_SIZE = 8, LEASE_ROW_SIZE = 49 };
 
 /* Part of the charge of the put that creates the key. */
-uint64_t delete_charge(uint16_t rule, size_t key_size);
-uint64_t change_row_charge(uint16_t rule, const struct change_row *change);
+uint64_t delete_charge(size_t key_size);
+uint64_t change_row_charge(const struct change_row *change);
 /* For a put of mvcc_load, in addition: its row is inserted, which leaves pages half empty. */
-uint64_t load_surcharge(uint16_t rule, size_t key_size, size_t value_size);
+uint64_t load_surcharge(size_t key_size, size_t value_size);
 /* A key's bytes for the quota.  `row` is NULL for an absent key. */
 uint64_t key_data_bytes(size_t key_size, const struct index_row *row);
 
@@ -73,7 +72,7 @@ struct growth { /* of changes that have not been made yet */
     uint64_t charge;
     int64_t data_bytes;
 };
-void growth_add_put(struct growth *growth, uint16_t rule, size_t key_size,
-                    const struct index_row *before, size_t value_size, bool has_lease);
+void growth_add_put(struct growth *growth, size_t key_size, const struct index_row *before,
+                    size_t value_size, bool has_lease);
 
 #endif

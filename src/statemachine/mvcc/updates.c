@@ -26,7 +26,7 @@ static void set_live(struct mvcc *mvcc, struct slice key, const struct index_row
     mvcc->keys += created;
     mvcc->data_bytes += key_data_bytes(key.size, after) - key_data_bytes(key.size, before);
     if (created != 0)
-        mvcc->prepaid += created * delete_charge(mvcc->charge_rule, key.size);
+        mvcc->prepaid += created * delete_charge(key.size);
     tables_replace(&mvcc->tables, TABLE_KEYS, key,
                    before != NULL ? index_row_encode(before, old) : NO_ROW,
                    after != NULL ? index_row_encode(after, row) : NO_ROW);
@@ -78,7 +78,7 @@ static void append(struct mvcc *mvcc, struct change_row *change, uint64_t *work)
     if (change_row_is_indexed(change))
         buffer_put(open, TABLE_VERSIONS, version_key(change->key, change->at, buf), 0, true);
     mvcc->offset += change_row_weight(change);
-    mvcc->charged += change_row_charge(mvcc->charge_rule, change);
+    mvcc->charged += change_row_charge(change);
     mvcc->sub++;
     spend_work(change, work);
 }
@@ -130,7 +130,7 @@ static void insert(struct mvcc *mvcc, struct change_row *change, uint64_t *work)
     change_row_encode(change, buffer_put(open, TABLE_REVISIONS, position_encode(change->at, buf),
                                          change_row_size(change), true));
     open->scattered = false;
-    mvcc->charged += change_row_charge(mvcc->charge_rule, change);
+    mvcc->charged += change_row_charge(change);
     mvcc->compacted_offset = mvcc->offset += change_row_weight(change);
     spend_work(change, work);
 }
@@ -148,7 +148,7 @@ enum err mvcc_load(struct mvcc *mvcc, const struct kv_item *item, uint32_t sub,
     if (err != OK)
         return err;
     insert(mvcc, &change, work);
-    mvcc->charged += load_surcharge(mvcc->charge_rule, item->key.size, item->value.size);
+    mvcc->charged += load_surcharge(item->key.size, item->value.size);
     *after = index_row_of(&change);
     set_live(mvcc, item->key, NULL, after);
     return OK;
@@ -208,8 +208,7 @@ enum err mvcc_undo(struct mvcc *mvcc, lease_undo_fn *fn, void *arg, uint64_t *wo
         buffer_delete(open, TABLE_VERSIONS, version_key(change.key, change.at, buf));
     fn(arg, change.key, change.lease, previous.lease);
     mvcc->offset = change.offset;
-    /* A restore also takes back changes that an earlier rule has charged less for. */
-    mvcc->charged -= min_u64(change_row_charge(mvcc->charge_rule, &change), mvcc->charged);
+    mvcc->charged -= change_row_charge(&change);
     spend_work(&change, work);
     /* Last, because `change` points into this row. */
     buffer_delete(open, TABLE_REVISIONS, position_encode(change.at, buf));

@@ -120,8 +120,8 @@ static enum err revert_key(const struct step *step, struct slice key)
     report(step, key, exists(&then) ? REVERT_PUT : REVERT_DELETE);
     step->result->put_bytes += key_data_bytes(key.size, exists(&then) ? &then.row : NULL);
     if (exists(&then))
-        growth_add_put(&step->run->growth, step->sm->mvcc.charge_rule, key.size,
-                       exists(&now) ? &now.row : NULL, then.row.value_size, false);
+        growth_add_put(&step->run->growth, key.size, exists(&now) ? &now.row : NULL,
+                       then.row.value_size, false);
     else
         step->run->growth.data_bytes -= (int64_t)key_data_bytes(key.size, &now.row);
     return only_counts ? OK : write_change(step, key, &then, &now);

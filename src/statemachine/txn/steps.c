@@ -168,7 +168,7 @@ static enum err put(const struct step *step, struct slice key, const struct vers
     struct index_row row;
     const struct index_row *old = before != NULL ? &before->row : NULL;
     struct growth growth = { 0 };
-    growth_add_put(&growth, step->sm->mvcc.charge_rule, key.size, old, value.size, lease != 0);
+    growth_add_put(&growth, key.size, old, value.size, lease != 0);
     if (step->run->is_trial) /* it has not freed the quota of its range */
         growth.data_bytes = 0;
     bool is_claim = step->op->type == KV_POP;
@@ -322,8 +322,7 @@ static enum err delete_if_covered(const struct step *step, struct slice key)
     struct version before;
     if (!covers(step->op, key))
         return OK;
-    if (version_rules(statemachine_version(step->sm))->counts_trials &&
-        count_read(step, WORK_LOOKUP + key_extra_work(key)) != OK)
+    if (count_read(step, WORK_LOOKUP + key_extra_work(key)) != OK)
         return ERR_TOO_LARGE;
     enum err err = mvcc_find(mvcc, mvcc_end(mvcc), key, &before, step->work);
     if (err == OK)

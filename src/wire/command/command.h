@@ -44,7 +44,6 @@ enum field {
     FIELD_SCOPE = 1 << 18,
     FIELD_CONDITION = 1 << 19,
     FIELD_COMPARISON = 1 << 20,
-    FIELD_KEEP_IF_ANY = 1 << 21, /* FIELD_KEEP_LEASE without CONDITION_EXISTS */
 
     FIELDS_IN_MASK = 0xff,
     FIELDS_IN_OPTIONS = 0x7f00,

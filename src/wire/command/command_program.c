@@ -31,7 +31,6 @@ unsigned command_op_fields(const struct kv_op *op)
            field_if(op->skip != 0, FIELD_SKIP) | field_if(op->key.size > 0, FIELD_KEY) |
            field_if(op->value.size > 0, FIELD_VALUE) |
            field_if(op->scope != SCOPE_KEY, FIELD_SCOPE) |
-           field_if(op->keep_lease && op->condition != CONDITION_EXISTS, FIELD_KEEP_IF_ANY) |
            field_if(op->condition != CONDITION_NONE, FIELD_CONDITION);
 }
 
@@ -45,18 +44,17 @@ static unsigned fields_allowed(const struct kv_op *op)
     unsigned condition = field_if(single, FIELD_CONDITION) |
                          field_if(op->condition == CONDITION_REVISION, FIELD_REVISION);
     unsigned expiry = FIELD_LEASE | field_if(op->lease != 0, FIELD_TTL);
-    unsigned keep = FIELD_KEEP_LEASE | FIELD_KEEP_IF_ANY;
 
     switch (op->type) {
     case KV_SET:
         return FIELD_KEY | condition | field_if(!op->keep_value, FIELD_VALUE) |
                field_if(!op->keep_lease, FIELD_LEASE) | field_if(op->lease != 0, FIELD_TTL) |
-               field_if(op->condition == CONDITION_EXISTS, FIELD_KEEP_VALUE) | keep;
+               field_if(op->condition == CONDITION_EXISTS, FIELD_KEEP_VALUE) | FIELD_KEEP_LEASE;
     case KV_TOUCH:
         return FIELD_KEY | condition | FIELD_TTL;
     case KV_ADD:
         return FIELD_KEY | condition | FIELD_NUMBER | FIELD_MIN | FIELD_MAX |
-               (op->keep_lease ? keep : expiry);
+               (op->keep_lease ? FIELD_KEEP_LEASE : expiry);
     case KV_DELETE:
         return keys | condition;
     case KV_GET:

@@ -27,42 +27,34 @@ enum {
 };
 
 static const struct version versions[CLUSTER_VERSION_NEWEST + 1] = {
-    [1] = {
+    [2] = {
         .commands = BIT(COMMAND_PROGRAM) | BIT(COMMAND_ANNOUNCE) | BIT(COMMAND_SET_ROLE) |
                     BIT(COMMAND_DELETE_ROLE) | BIT(COMMAND_SET_TOKEN) | BIT(COMMAND_DELETE_TOKEN) |
                     BIT(COMMAND_TIME) | BIT(COMMAND_COMPACT) | BIT(COMMAND_SET_LEASE) |
                     BIT(COMMAND_END_LEASE) | BIT(COMMAND_KEEP_LEASE) | BIT(COMMAND_EDIT_AUTH) |
                     BIT(COMMAND_RENEW_LEASE) | BIT(COMMAND_LEASE_TIME) |
                     BIT(COMMAND_BACKUP_VERIFIED) | BIT(COMMAND_JUMP) | BIT(COMMAND_IMPORT) |
-                    BIT(COMMAND_LIMITS),
+                    BIT(COMMAND_LIMITS) | BIT(COMMAND_LEASE_AGES),
         .fields = {
             [KV_SET] = OPERATION | FIELD_KEY | CONDITION | FIELD_VALUE | FIELD_LEASE | FIELD_TTL |
                        FIELD_KEEP_VALUE | FIELD_KEEP_LEASE,
-            [KV_ADD] = OPERATION | FIELD_KEY | CONDITION | FIELD_NUMBER,
+            [KV_ADD] = OPERATION | FIELD_KEY | CONDITION | FIELD_NUMBER | FIELD_MIN | FIELD_MAX |
+                       FIELD_LEASE | FIELD_TTL | FIELD_KEEP_LEASE,
             [KV_DELETE] = OPERATION | KEYS | CONDITION,
             [KV_GET] = OPERATION | KEYS | CONDITION | FIELD_NUMBER | FIELD_DEFERRABLE | FIELD_AS_OF,
             [KV_GUARD] = OPERATION | KEYS | FIELD_COMPARISON | FIELD_SKIP | FIELD_HOLDS_IF_EMPTY |
                          FIELD_VALUE | FIELD_NUMBER,
             [KV_SKIP] = OPERATION | FIELD_SKIP,
             [KV_REVERT] = OPERATION | KEYS | FIELD_AS_OF | FIELD_REVISION | FIELD_DRY_RUN,
-        },
-        .aspects = BIT(ASPECT_EXISTS) | BIT(ASPECT_VALUE) | BIT(ASPECT_REVISION) |
-                   BIT(ASPECT_CREATE_REVISION) | BIT(ASPECT_VERSION) | BIT(ASPECT_LEASE),
-        .rules = { .steps_max = 1025 },
-    },
-    [2] = {
-        .commands = BIT(COMMAND_LEASE_AGES),
-        .fields = {
-            [KV_SET] = FIELD_KEEP_IF_ANY,
-            [KV_ADD] = FIELD_MIN | FIELD_MAX | FIELD_LEASE | FIELD_TTL | FIELD_KEEP_LEASE |
-                       FIELD_KEEP_IF_ANY,
-            [KV_TOUCH] = OPERATION | FIELD_KEY | CONDITION | FIELD_TTL,
             [KV_APPEND] = OPERATION | FIELD_KEY | FIELD_SCOPE | FIELD_VALUE | FIELD_LEASE |
                           FIELD_TTL,
             [KV_POP] = OPERATION | KEYS | FIELD_VALUE | FIELD_LEASE | FIELD_TTL,
+            [KV_TOUCH] = OPERATION | FIELD_KEY | CONDITION | FIELD_TTL,
         },
-        .aspects = BIT(ASPECT_NUMBER) | BIT(ASPECT_COUNT),
-        .rules = { .steps_max = 10241, .counts_trials = true, .times_grants = true },
+        .aspects = BIT(ASPECT_EXISTS) | BIT(ASPECT_VALUE) | BIT(ASPECT_REVISION) |
+                   BIT(ASPECT_CREATE_REVISION) | BIT(ASPECT_VERSION) | BIT(ASPECT_LEASE) |
+                   BIT(ASPECT_NUMBER) | BIT(ASPECT_COUNT),
+        .rules = { .steps_max = 10241 },
     },
 };
 

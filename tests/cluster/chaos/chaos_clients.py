@@ -100,7 +100,7 @@ class Shared:
         self.in_epoch = {"ok": 0, "condition": 0, "failed": 0, "unknown": 0}
         self.outcomes = {"ok": 0, "condition": 0, "failed": 0, "unknown": 0}
         self.kinds = {}
-        self.uses_queues = False # and the other operations of cluster version 2
+        self.uses_queues = False # also bounded counters and touches
         self.problems = []
 
     def answered(self):

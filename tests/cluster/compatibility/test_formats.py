@@ -70,7 +70,7 @@ class Files(unittest.TestCase):
         with Cluster(1, environment=PATIENT) as cluster:
             node, _ = stopped_with_backup(cluster)
             for i, (name, row, text) in enumerate([("log", "format", "holdfast-log 999"), ("state", "format", "holdfast-state 999"),
-                                                   ("state", "cluster_version", "999")]):
+                                                   ("state", "cluster_version", "999"), ("state", "cluster_version", "1")]):
                 copy = shutil.copytree(node.data, f"{cluster.directory}/copy{i}")
                 set_row(f"{copy}/{name}", row, text)
                 for environment, table in ("log", "log"), ("state", "leases"), ("state", "meta"):
@@ -78,7 +78,7 @@ class Files(unittest.TestCase):
                                    capture_output=True, input="a new kind\nof row\n")
                 done = run("doctor", f"--data-dir={copy}")
                 self.assertEqual(done.returncode, 1)
-                self.assertRegex(done.stdout, r"^problem +version: .*999.*the program that wrote it.*\n1 problem, 0 warnings\n$")
+                self.assertRegex(done.stdout, rf"^problem +version: .* {text.split()[-1]}\b.*the program that wrote it.*\n1 problem, 0 warnings\n$")
 
     def test_unknown_rows_of_meta_are_ignored(self):
         with Cluster(1, environment=PATIENT) as cluster:

@@ -4,8 +4,8 @@
 No write fails for a client that retries, the history is linearizable, and the digests agree in each phase.  The mixed phases
 also have a snapshot transfer, a kill and a backup; with HOLDFAST_EVERY_PHASE=1, all phases have.
 
-The old program is holdfast-older, and the new one is this one.  HOLDFAST_OLD names another old program, such as the last
-release; if that has all cluster versions, the new program is holdfast-newer.  scripts/upgrade-from builds it."""
+The old program is this one, and the new one is holdfast-newer.  HOLDFAST_OLD names another old program, such as the last
+release, which scripts/upgrade-from builds.  If that lacks the newest cluster version, the new program is this one."""
 import contextlib
 import json
 import os
@@ -18,26 +18,13 @@ from chaos.chaos_clients import ClientPool
 from support import ram_disk
 from support.cluster import PROGRAM, SEED, Cluster, ask, env_int, main, wait_for
 from support.members import lead, wait_stored
-from support.releases import NEWEST, NEXT, PREVIOUS, endpoints, run, start, versions
+from support.releases import NEWEST, NEXT, endpoints, run, start, versions
 
-OLD = os.environ.get("HOLDFAST_OLD", PREVIOUS)
+OLD = os.environ.get("HOLDFAST_OLD", PROGRAM)
 EVERY_PHASE = env_int("HOLDFAST_EVERY_PHASE", 0)
 LINEAR = os.path.join(os.environ.get("top_builddir", "."), "tests/linear/holdfast-linear")
 # By the cluster version that introduced them: method, path and body.
 NEW_WRITES = {
-    2: [("POST", "/txn", body) for body in (
-        {"then": [{"type": "append", "prefix": "jobs/", "value": "1"}]},
-        {"then": [{"type": "pop", "prefix": "jobs/", "to": "running/", "ttl": "2s"}]},
-        {"then": [{"type": "pop", "prefix": "jobs/"}]},
-        {"then": [{"type": "add", "key": "hits", "min": 0}]},
-        {"then": [{"type": "add", "key": "hits", "max": 1000}]},
-        {"then": [{"type": "add", "key": "rate", "ttl": "2s"}]},
-        {"if": [{"key": "hits", "number": 0}], "then": [{"type": "delete", "key": "none"}]},
-        {"if": [{"prefix": "jobs/", "count": 0}], "then": [{"type": "delete", "key": "none"}]},
-        {"then": [{"type": "set", "key": "session", "value": "1", "ttl": "1h"}, {"type": "touch", "key": "session", "ttl": "1h"}]},
-        {"then": [{"type": "add", "key": "session", "ttl": "keep"}]},
-        {"then": [{"type": "delete", "key": "none"}] * 1025})] +
-       [("PUT", "/kv/session?ttl=keep", {"value": "1"}), ("POST", "/touch?key=session&ttl=1h", None)],
     NEWEST + 1: [("PUT", "/kv/next/key", {"value": "1"})],
 }
 
@@ -71,6 +58,7 @@ class Load(ClientPool):
         self.clients.append(threading.Thread(target=self.count, daemon=True))
         pause_s = self.shared.pause_s
         self.shared.pause_s = lambda: self.runs.wait() and pause_s()
+        self.shared.uses_queues = True
         self.runs.set()
 
     def count(self):
@@ -118,7 +106,6 @@ class UpgradeAndBack(unittest.TestCase):
                 wait_for("the upgrade is finalized",
                          lambda: run("upgrade", "finalize", "--yes", endpoints(cluster), program=new)[0] == 0, 60)
                 self.version = self.new_version
-                self.load.shared.uses_queues = True
                 self.phase("finalized")
             self.assertEqual(self.load.shared.problems, [])
             with cluster.client() as db:

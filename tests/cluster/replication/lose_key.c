@@ -71,7 +71,7 @@ int main(int argc, char **argv)
     snprintf(bytes_text, sizeof bytes_text, "%" PRIu64,
              get_number(store, "data_bytes") - key_data_bytes(strlen(key), &row));
     snprintf(prepaid_text, sizeof prepaid_text, "%" PRIu64,
-             get_number(store, "prepaid_bytes") - delete_charge(charge_rule_of(cluster_version_supported()), strlen(key)));
+             get_number(store, "prepaid_bytes") - delete_charge(strlen(key)));
     snprintf(digest_text, sizeof digest_text, "%016" PRIx64,
              state_digest(sum, revision, compacted, keys - 1));
     store->ops->read_end(store);

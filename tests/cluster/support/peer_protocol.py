@@ -6,7 +6,7 @@ import struct
 import ctypes.util
 
 ENVELOPE, FRAME_HEADER = 64, 24
-FORMAT_VERSION, CLUSTER_VERSION = 9, 1
+FORMAT_VERSION, CLUSTER_VERSION = 9, 2
 BODY_MAX = 12 * 1024 * 1024
 
 xxhash = ctypes.CDLL(ctypes.util.find_library("xxhash") or "libxxhash.so.0")

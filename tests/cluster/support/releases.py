@@ -6,7 +6,6 @@ import subprocess
 from support.cluster import PATIENCE, PROGRAM, TOP
 
 NEXT = os.path.join(os.environ.get("top_builddir", "."), "tests/cluster/membership/holdfast-newer")
-PREVIOUS = NEXT.removesuffix("newer") + "older"  # this program without its newest cluster version
 with open(os.path.join(TOP, "include/holdfast/cluster_version.h"), encoding="utf-8") as header:
     NEWEST = int(re.search(r"CLUSTER_VERSION_NEWEST = (\d+)", header.read())[1])  # what PROGRAM supports
 
