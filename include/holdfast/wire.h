@@ -108,12 +108,12 @@ enum command_type {
     COMMAND_KEEP_LEASE = 12,      /* answered by the leader; never in the log; no idempotency key */
     COMMAND_EDIT_AUTH = 13,       /* a struct auth_edit */
     COMMAND_RENEW_LEASE = 14,     /* the leader may answer this lease's keepalives in this term */
-    COMMAND_LEASE_TIME = 15,      /* advances the lease clock */
+    COMMAND_UNUSED = 15,          /* no command has this type */
     COMMAND_BACKUP_VERIFIED = 16, /* a client has verified a backup, at the entry's time */
     COMMAND_JUMP = 17,            /* the revision jumps ahead, after `holdfast recover` */
     COMMAND_IMPORT = 18,          /* a struct import_step */
     COMMAND_LIMITS = 19,          /* the leader sets the charge limit and the quota */
-    COMMAND_LEASE_AGES = 20,      /* COMMAND_LEASE_TIME that also times new leases */
+    COMMAND_LEASE_TIME = 20,      /* advances the lease clock */
     COMMAND_TYPES,
     /* Stands for the additions of the next release, so only a test's program supports it.  It is
      * encoded and applied as a program. */
@@ -295,7 +295,7 @@ struct blob *command_encode_end_unused_lease(uint64_t id);
 struct blob *command_encode_keep_lease(uint64_t id, bool readonly);
 struct blob *command_encode_renew_lease(uint64_t id);
 struct blob *command_encode_jump(uint64_t min_revision); /* 0..JUMP_REVISION_MAX */
-/* 1..LEASE_TTL_MAX_MS.  With `granted`, a COMMAND_LEASE_AGES for the leases up to that entry. */
+/* 1..LEASE_TTL_MAX_MS.  Also times the new leases up to the entry `granted`, which is not 0. */
 struct blob *command_encode_lease_time(uint64_t elapsed_ms, raft_index granted);
 
 /* Decode a COMMAND_SET_ROLE or COMMAND_SET_TOKEN; slices borrow from `bytes`.  False if invalid. */
@@ -394,7 +394,7 @@ struct command {
     uint64_t elapsed_ms;          /* lease time */
     uint64_t charge_limit, quota; /* limits */
     struct import_step import;
-    struct lease_info lease;        /* set lease; end, keep, renew: the id; lease ages: `granted` */
+    struct lease_info lease;        /* set lease; end, keep, renew: the id; lease time: `granted` */
     bool readonly;                  /* keep lease: does not renew it */
     bool if_unused;                 /* end lease: only if no key is bound to it */
     struct idempotency idempotency; /* zeros: it has no idempotency key */

@@ -74,7 +74,6 @@ static enum err dispatch(struct statemachine *sm, const struct record *entry,
         result->err = leases_renew(sm, command->lease.id);
         return OK;
     case COMMAND_LEASE_TIME:
-    case COMMAND_LEASE_AGES:
         leases_advance_clock(sm, command, work);
         return OK;
     case COMMAND_COMPACT:

@@ -67,7 +67,6 @@ static struct blob *encode_auth(const struct command *command)
     case COMMAND_RENEW_LEASE:
         return command_encode_renew_lease(command->lease.id);
     case COMMAND_LEASE_TIME:
-    case COMMAND_LEASE_AGES:
         return command_encode_lease_time(command->elapsed_ms, command->lease.granted);
     default:
         FUZZ_MUST(command->type == COMMAND_TIME && command->as == 0);

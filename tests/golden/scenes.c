@@ -192,7 +192,7 @@ static struct blob *any_lease_command(void)
     case 4:
         return command_encode_renew_lease(lease.id);
     case 5:
-        return command_encode_lease_time(1 + below(3000), 0);
+        return command_encode_lease_time(1 + below(3000), 1);
     default:
         lease.ttl_ms = PICK_OF(uint64_t, 1000, 30000, 9000000000000);
         return command_encode_lease(&lease);

@@ -39,7 +39,7 @@ static void play_all(uint16_t version, FILE *out)
 static void expect_each_type_applied(void)
 {
     for (int type = 1; type < COMMAND_TYPES; type++)
-        ck_assert_msg(applied_types[type] || type == COMMAND_HEADER || type == COMMAND_KEEP_LEASE,
+        ck_assert_msg(applied_types[type] || type == COMMAND_HEADER || type == COMMAND_UNUSED || type == COMMAND_KEEP_LEASE,
                       "no scene has a command of type %d: add one to scenes.c", type);
 }
 

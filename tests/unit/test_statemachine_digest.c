@@ -381,7 +381,6 @@ static void apply_each_type_of_command(struct machine *m)
         NULL, /* finishes the import */
         command_encode_lease(&(struct lease_info){ .id = 7, .ttl_ms = 60000 }),
         command_encode_renew_lease(7),
-        command_encode_lease_time(5, 0),
         command_encode_lease_time(5, 1),
         command_encode_end_lease(7),
         program_of(op_set("a", "1")),
@@ -397,7 +396,7 @@ static void apply_each_type_of_command(struct machine *m)
         ck_assert_msg(machine_apply(m, commands[i])->err == OK, "command %zu failed", i);
     }
     for (int type = 1; type < COMMAND_TYPES; type++)
-        ck_assert_msg(applied[type], "no command of type %d", type);
+        ck_assert_msg(applied[type] || type == COMMAND_UNUSED, "no command of type %d", type);
 }
 
 static bool is_left_out(struct slice name)

@@ -212,7 +212,7 @@ static const char *kind_name(const struct decoded *decoded)
                                          "members", "unknown", "damaged" };
     unsigned type = decoded->kind == OTHER ? decoded->command.type : 0;
     if (type == COMMAND_SET_LEASE || type == COMMAND_END_LEASE || type == COMMAND_RENEW_LEASE ||
-        type == COMMAND_LEASE_TIME || type == COMMAND_LEASE_AGES)
+        type == COMMAND_LEASE_TIME)
         return "lease";
     return type == COMMAND_BACKUP_VERIFIED ? "backup"
            : type == COMMAND_IMPORT        ? "import"
@@ -281,7 +281,6 @@ static void write_auth(FILE *out, const struct command *command)
         fputs("first keepalive of a lease in this term", out);
         break;
     case COMMAND_LEASE_TIME:
-    case COMMAND_LEASE_AGES:
         fputs("clock update for lease expiry", out);
         break;
     default:

@@ -131,7 +131,6 @@ static enum err decode_body(struct slice body, struct kv_op *ops, struct command
         *out = (struct command){ .type = type };
         return import_step_decode(body, &out->import) ? OK : ERR_CORRUPT;
     case COMMAND_LEASE_TIME:
-    case COMMAND_LEASE_AGES:
         return command_decode_lease_time(body, out);
     default:
         return command_decode_auth(body, out);

@@ -56,22 +56,20 @@ struct blob *command_encode_renew_lease(uint64_t id)
 /* The time takes the place of the id. */
 struct blob *command_encode_lease_time(uint64_t elapsed_ms, raft_index granted)
 {
-    if (elapsed_ms > LEASE_TTL_MAX_MS)
+    if (elapsed_ms > LEASE_TTL_MAX_MS || granted == 0)
         return NULL;
-    if (granted == 0)
-        return encode(COMMAND_LEASE_TIME, false, elapsed_ms, NULL, 0);
-    return encode(COMMAND_LEASE_AGES, false, elapsed_ms, &granted, 1);
+    return encode(COMMAND_LEASE_TIME, false, elapsed_ms, &granted, 1);
 }
 
 enum err command_decode_lease_time(struct slice bytes, struct command *out)
 {
     struct reader reader = reader_of(bytes);
-    enum command_type type = (enum command_type)read_u8(&reader);
+    *out = (struct command){ .type = (enum command_type)read_u8(&reader) };
     read_zeros(&reader, 7);
-    *out = (struct command){ .type = type, .elapsed_ms = read_u64(&reader) };
-    if (type == COMMAND_LEASE_AGES && (out->lease.granted = read_u64(&reader)) == 0)
-        return ERR_CORRUPT;
-    bool valid = out->elapsed_ms > 0 && out->elapsed_ms <= LEASE_TTL_MAX_MS;
+    out->elapsed_ms = read_u64(&reader);
+    out->lease.granted = read_u64(&reader);
+    bool valid =
+        out->elapsed_ms > 0 && out->elapsed_ms <= LEASE_TTL_MAX_MS && out->lease.granted != 0;
     return valid && reader_ended(&reader) ? OK : ERR_CORRUPT;
 }
 

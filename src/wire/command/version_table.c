@@ -34,7 +34,7 @@ static const struct version versions[CLUSTER_VERSION_NEWEST + 1] = {
                     BIT(COMMAND_END_LEASE) | BIT(COMMAND_KEEP_LEASE) | BIT(COMMAND_EDIT_AUTH) |
                     BIT(COMMAND_RENEW_LEASE) | BIT(COMMAND_LEASE_TIME) |
                     BIT(COMMAND_BACKUP_VERIFIED) | BIT(COMMAND_JUMP) | BIT(COMMAND_IMPORT) |
-                    BIT(COMMAND_LIMITS) | BIT(COMMAND_LEASE_AGES),
+                    BIT(COMMAND_LIMITS),
         .fields = {
             [KV_SET] = OPERATION | FIELD_KEY | CONDITION | FIELD_VALUE | FIELD_LEASE | FIELD_TTL |
                        FIELD_KEEP_VALUE | FIELD_KEEP_LEASE,
