@@ -45,7 +45,7 @@ struct reply_headers {
     struct http_header at[24];
     size_t n;
     char leader[ADDRESS_MAX + sizeof "https://"];
-    char revision[21], term[21], retry_after[21], etag[ETAG_TEXT_MAX], staleness[32],
+    char revision[21], retry_after[21], etag[ETAG_TEXT_MAX], staleness[32],
         trace[TRACE_PARENT_SIZE + 1];
 };
 

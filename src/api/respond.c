@@ -94,7 +94,6 @@ void reply_common_headers(const struct worker *worker, bool secure,
     }
     if (node_status_has_revision(status))
         add(h, "Holdfast-Revision", digits_of(status->revision, h->revision));
-    add(h, "Holdfast-Term", digits_of(status->term, h->term));
 }
 
 const char *call_etag(const struct call *call, char out[ETAG_TEXT_MAX])
@@ -111,14 +110,11 @@ static void add_browser_headers(const struct call *call, int status, struct repl
 {
     if (http_request_method(call->http) & (HTTP_GET | HTTP_HEAD))
         add(h, "Cache-Control", "no-store");
-    if (call->is_negotiated)
-        add(h, "Vary", call->origin != NULL ? "Accept, Origin" : "Accept");
-    else if (call->origin != NULL)
-        add(h, "Vary", "Origin");
     if (call->cookie != NULL)
         add(h, "Set-Cookie", call->cookie);
     if (call->origin == NULL)
         return;
+    add(h, "Vary", "Origin");
     add(h, "Access-Control-Allow-Origin", call->origin);
     add(h, "Access-Control-Expose-Headers", "*");
     if (call->allows_cookie)
@@ -131,7 +127,8 @@ static void add_browser_headers(const struct call *call, int status, struct repl
 
 static void add_call_headers(const struct call *call, int status, struct reply_headers *h)
 {
-    if (call->is_read) {
+    /* Each header adds about 4 % to the instructions of a GET, so the default is not repeated. */
+    if (call->is_read && call->parameters.consistency != CONSISTENCY_LINEARIZABLE) {
         add(h, "Holdfast-Consistency", consistency_names[call->parameters.consistency]);
         if (call->parameters.consistency == CONSISTENCY_STALE && call->op.err == OK &&
             status == 200) {

@@ -3,13 +3,10 @@
 #ifndef HTTP_EVHTTP_INTERNALS_H
 #define HTTP_EVHTTP_INTERNALS_H
 
-#include <holdfast/http.h>
 #include <holdfast/panic.h>
 
-#include <bsd/sys/queue.h>
 #include <event2/bufferevent.h>
 #include <event2/http.h>
-#include <event2/keyvalq_struct.h>
 #include <event2/listener.h>
 #include <string.h>
 
@@ -48,28 +45,6 @@ static inline struct evhttp_connection *evhttp_internals_connection(struct buffe
     bufferevent_getcb(bev, &out->on_read, &out->on_written, &out->on_event, &evcon);
     ASSERT(evhttp_connection_get_bufferevent(evcon) == bev);
     return evcon;
-}
-
-/* Adds n > 0 response headers that evhttp does not act on, as one field with several lines.  Each
- * field costs three allocations and a printf; added one by one, they make a GET a fifth slower. */
-static inline void evhttp_internals_add_headers(struct evhttp_request *request,
-                                                const struct http_header *headers, size_t n)
-{
-    struct evkeyvalq *list = evhttp_request_get_output_headers(request);
-    size_t size = 0;
-    for (size_t i = 0; i < n; i++) {
-        size_t value_size = strcspn(headers[i].value, "\r\n");
-        ASSERT(headers[i].value[value_size] == '\0');
-        size += strlen(headers[i].name) + value_size + strlen(": \r\n");
-    }
-    require_memory(evhttp_add_header(list, headers[0].name, "") == 0);
-    struct evkeyval *field = TAILQ_LAST(list, evkeyvalq);
-    field->value = memory_grow(field->value, size, 1);
-    char *at = stpcpy(field->value, headers[0].value);
-    for (size_t i = 1; i < n; i++) {
-        at = stpcpy(stpcpy(at, "\r\n"), headers[i].name);
-        at = stpcpy(stpcpy(at, ": "), headers[i].value);
-    }
 }
 
 #endif

@@ -98,18 +98,6 @@ START_TEST(the_write_callback_ends_a_response_and_restores_the_callbacks)
 }
 END_TEST
 
-START_TEST(a_field_may_hold_several_headers)
-{
-    const struct http_header headers[] = { { "A", "1" }, { "B", "" }, { "C", "3" } };
-    struct evbuffer *output = bufferevent_get_output(bev);
-    feed_chunked_request();
-    evhttp_internals_add_headers(request, headers, 3);
-    evhttp_send_reply(request, 200, NULL, NULL);
-    evbuffer_add(output, "", 1);
-    ck_assert_ptr_nonnull(strstr((char *)evbuffer_pullup(output, -1), " OK\r\nA: 1\r\nB: \r\nC: 3\r\nDate: "));
-}
-END_TEST
-
 static void own_request(struct evhttp_connection *closed, void *arg)
 {
     (void)closed, (void)arg;
@@ -143,7 +131,6 @@ int main(void)
     suite_add_tcase(suite, tcase);
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_test(tcase, the_write_callback_ends_a_response_and_restores_the_callbacks);
-    tcase_add_test(tcase, a_field_may_hold_several_headers);
     tcase_add_test(tcase, the_close_callback_can_keep_a_pending_request);
     tcase_add_test(tcase, freeing_a_connection_closes_its_socket);
     SRunner *runner = srunner_create(suite);

@@ -293,7 +293,7 @@ START_TEST(a_list_shows_keys_in_order)
                      "{\"kvs\":[],\"count\":0,\"more\":false,\"revision\":4}");
     ck_assert_double_eq(rest_number(rest_get(&rest, "/kv"), "count"), 3);
     ck_assert_double_eq(rest_number(rest_get(&rest, "/kv?prefix="), "count"), 3);
-    ck_assert_str_eq(rest_header(rest_get(&rest, "/kv"), "Holdfast-Consistency"), "linearizable");
+    ck_assert_str_eq(rest_header(rest_get(&rest, "/kv"), "Holdfast-Consistency"), "");
 }
 END_TEST
 
@@ -524,7 +524,7 @@ START_TEST(reads_report_their_consistency)
         snprintf(target, sizeof target, "/kv/a?consistency=%s", words[i]);
         const struct rest_response *response = rest_get(&rest, target);
         rest_expect(response, 200);
-        ck_assert_str_eq(rest_header(response, "Holdfast-Consistency"), words[i]);
+        ck_assert_str_eq(rest_header(response, "Holdfast-Consistency"), i == 0 ? "" : words[i]);
     }
     const struct rest_response *response = rest_get(&rest, "/kv/a?max_stale=10s");
     ck_assert_str_eq(rest_header(response, "Holdfast-Consistency"), "stale");
@@ -593,7 +593,6 @@ START_TEST(every_response_has_the_common_headers)
         ck_assert_str_eq(rest_header(response, "Holdfast-Node"), "node1");
         ck_assert_str_eq(rest_header(response, "Holdfast-Leader"), secure_text("http://node1.example:8001"));
         ck_assert_str_eq(rest_header(response, "Holdfast-Revision"), "1");
-        ck_assert_str_ne(rest_header(response, "Holdfast-Term"), "");
     }
 }
 END_TEST
@@ -689,7 +688,7 @@ START_TEST(health_probes_are_answered)
     const struct rest_response *response = rest_get(&rest, "/health");
     rest_expect_body(response, 200,
                      "{\"healthy\":true,\"health\":\"true\",\"state\":\"leader\",\"alarms\":[]}");
-    ck_assert_str_eq(rest_header(response, "Holdfast-Consistency"), "linearizable");
+    ck_assert_str_eq(rest_header(response, "Holdfast-Consistency"), "");
     rest_expect_body(rest_get(&rest, "/livez"), 200, "ok\n");
     rest_expect_body(rest_get(&rest, "/readyz"), 200, "ok\n");
     rest_expect_body(rest_get(&rest, "/readyz?verbose"), 200,

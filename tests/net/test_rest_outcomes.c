@@ -137,7 +137,7 @@ START_TEST(each_error_of_a_read_is_reported)
                 rest_get(&rest, kind == 0 ? "/kv/a" : "/kv?prefix=a");
             rest_expect_error(response, rows[i].status, rows[i].code, "not_applied", NULL, NULL);
             ck_assert(retryable(response) == rows[i].retryable);
-            ck_assert_str_eq(rest_header(response, "Holdfast-Consistency"), "linearizable");
+            ck_assert_str_eq(rest_header(response, "Holdfast-Consistency"), "");
         }
     }
 }

@@ -75,7 +75,7 @@ START_TEST(a_snapshot_arrives_complete_with_its_headers)
         ck_assert_str_eq(rest_header(response, "Holdfast-Snapshot-Digest"), "0000000000abcdef");
         ck_assert_str_eq(rest_header(response, "Holdfast-Snapshot-Checksum"), "0123456789abcdef");
         ck_assert_str_eq(rest_header(response, "Content-Type"), "application/octet-stream");
-        ck_assert_str_eq(rest_header(response, "Holdfast-Consistency"), "linearizable");
+        ck_assert_str_eq(rest_header(response, "Holdfast-Consistency"), "");
         rest_until(&rest, dropped, &turn);
         ck_assert_uint_eq(node->n_parts, 5 * turn);
         rest_expect(rest_get(&rest, "/livez"), 200); /* the connection goes on */

@@ -444,7 +444,6 @@ void watch_get(struct call *call)
     watching->text.previous = watching->watch.previous = parameters->previous;
     watching->text.keys_only = watching->watch.keys_only = parameters->keys_only;
     watching->text.server_sent = call->is_event_source;
-    call->is_negotiated = true;
     if (parameters->initial)
         start_with_listing(call);
     else if (parameters->given & PARAM_FROM_REVISION)

@@ -42,11 +42,8 @@ static void set_head(struct http_request *request, const struct response *respon
     struct connection *connection = request->connection;
     struct evhttp_request *ev = request->ev;
     add_header(ev, "Date", connection->server->date);
-    size_t i = 0;
-    for (; i < response->n_for_body; i++)
+    for (size_t i = 0; i < response->n_headers; i++)
         add_header(ev, response->headers[i].name, response->headers[i].value);
-    if (i < response->n_headers)
-        evhttp_internals_add_headers(ev, response->headers + i, response->n_headers - i);
     /* A stranger gets one response, because evhttp would parse its pipelined requests outside the
      * strangers' budget. */
     connection->head.close |=

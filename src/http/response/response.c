@@ -15,7 +15,6 @@ void response_init(struct response *response, int status, const char *content_ty
         *at++ = (struct http_header){ "Content-Type", content_type };
     if (response_has_body(status) && size != UINT64_MAX) /* evhttp would omit it for HEAD */
         *at++ = (struct http_header){ "Content-Length", text_number(size, response->length).data };
-    response->n_for_body = (size_t)(at - response->headers);
     for (size_t i = 0; i < n_headers; i++)
         *at++ = headers[i];
     response->status = status;

@@ -9,7 +9,7 @@
 /* For both versions of HTTP; without Date and Connection.  It points into itself. */
 struct response {
     int status;
-    size_t n_headers, n_for_body; /* the first ones: Content-Type and Content-Length */
+    size_t n_headers;
     struct http_header headers[HTTP_HEADERS_MAX + 2];
     char length[TEXT_NUMBER_MAX];
 };

@@ -474,7 +474,7 @@ class OtherOrigin(Page):
             body = self.fetch("/kv/a", ROOT, headers)[1]
             self.assertEqual(body if headers else json.loads(body)["value"], "hello")
         tags = [self.node.request("GET", "/kv/a", None, headers).headers for headers in (None, raw)]
-        self.assertEqual([each["Vary"] for each in tags], ["Accept"] * 2)
+        self.assertEqual([each["Cache-Control"] for each in tags], ["no-store"] * 2)
         self.assertEqual([self.node.request("GET", "/kv/a", None, {**raw, "If-None-Match": each["ETag"]}).status for each in tags], [200, 304])
         self.assertEqual([self.node.request("PUT", "/kv/a?raw", b"", {"If-Match": tags[1]["ETag"]}).status for _ in range(2)], [200, 412])
 
