@@ -54,6 +54,25 @@ START_TEST(http_1_0_and_connection_close_are_honoured)
 }
 END_TEST
 
+/* The server closes after a GET with a body, although the client asks for keep-alive. */
+START_TEST(a_close_by_the_server_is_announced_and_waits_for_the_client)
+{
+    static const char *const texts[] = {
+        "GET /a HTTP/1.0\r\nConnection: keep-alive\r\nContent-Length: 1\r\n\r\nx",
+        "GET /a HTTP/1.1\r\n" HOST "Connection: keep-alive\r\nContent-Length: 1\r\n\r\nx",
+    };
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+        int fd = tool_connect(port);
+        ck_assert(exchange(fd, texts[i], strlen(texts[i]), NULL));
+        ck_assert_ptr_nonnull(strstr(got, "\r\nConnection: close\r\n"));
+        ck_assert_msg(strstr(got, "keep-alive") == NULL, "keep-alive was confirmed: %s", got);
+        ck_assert_msg(stats().connections_open == 1, "the server did not wait for the client");
+        close(fd);
+        wait_open(0);
+    }
+}
+END_TEST
+
 START_TEST(bodies_up_to_the_limit_round_trip_byte_for_byte)
 {
     static const size_t sizes[] = { 1, 100, 65536, 1024 * 1024, BODY_MAX };
@@ -528,6 +547,7 @@ int main(void)
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, a_request_is_answered_and_the_connection_kept);
     tcase_add_test(tcase, http_1_0_and_connection_close_are_honoured);
+    tcase_add_test(tcase, a_close_by_the_server_is_announced_and_waits_for_the_client);
     tcase_add_test(tcase, bodies_up_to_the_limit_round_trip_byte_for_byte);
     tcase_add_test(tcase, chunked_bodies_are_read);
     tcase_add_test(tcase, a_client_that_waits_for_100_continue_gets_it);

@@ -222,6 +222,8 @@ static void note_connection(struct slice value, struct seen *seen, struct head *
             seen->keep_alive = true;
         at = end + 1;
     }
+    if (!head->http10 && is_word(value, "close"))
+        head->is_last_input = true;
     seen->connection = true;
 }
 
@@ -288,7 +290,7 @@ bool head_check(const unsigned char *data, size_t size, size_t body_max, struct 
 {
     struct seen seen = { 0 };
     const unsigned char *at = data, *stop = data + size - 2; /* the empty line */
-    memset(head, 0, sizeof *head);
+    *head = (struct head){ .size = size };
     for (unsigned n = 0; at < stop; n++) {
         if (n > HEADER_COUNT_MAX)
             return refusal_set(refusal, 431, "headers_too_large",

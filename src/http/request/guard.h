@@ -29,8 +29,12 @@ struct head {
     bool body_unread; /* no body is read after this method, whatever the head says */
     bool http10;
     bool close; /* the client wants the connection closed after the response */
+    /* True if an HTTP/1.1 client sent "Connection: close".  The client has then promised to send no
+     * further request, so its socket can be closed right after the response. */
+    bool is_last_input;
     bool has_body, chunked;
     uint64_t content_length; /* if has_body and not chunked */
+    size_t size;             /* Bytes in the request line and the headers. */
     uint64_t name_sizes;     /* of its headers, as in struct header_list */
 };
 

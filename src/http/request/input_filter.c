@@ -161,7 +161,7 @@ void input_filter_next(struct connection *connection)
         copy_to_small_buffer(connection, input, ahead);
     connection_let_evhttp_read(connection, false);
     connection_set_buffered(connection, 0);
-    if (connection->head.close || connection->server->stopping) {
+    if (connection->server->stopping) {
         connection_close_gracefully(connection);
         return;
     }

@@ -37,6 +37,15 @@ static void add_header(struct evhttp_request *ev, const char *name, const char *
     ASSERT(!failed);
 }
 
+/* If an HTTP/1.0 request asks for keep-alive, evhttp adds "Connection: keep-alive" to the response,
+ * even next to our "Connection: close".  So the request's wish is removed before we respond. */
+static void decline_keep_alive(struct evhttp_request *ev)
+{
+    struct evkeyvalq *headers = evhttp_request_get_input_headers(ev);
+    while (evhttp_find_header(headers, "Connection") != NULL)
+        evhttp_remove_header(headers, "Connection");
+}
+
 static void set_head(struct http_request *request, const struct response *response)
 {
     struct connection *connection = request->connection;
@@ -50,8 +59,8 @@ static void set_head(struct http_request *request, const struct response *respon
         connection->gives_way || connection->is_stranger || connection->server->stopping;
     if (connection->head.close)
         add_header(ev, "Connection", "close");
-    if (connection->head.close && connection->head.http10) /* or evhttp confirms a keep-alive */
-        evhttp_clear_headers(evhttp_request_get_input_headers(ev));
+    if (connection->head.close && connection->head.http10)
+        decline_keep_alive(ev);
     connection->unwritten = UINT64_MAX;
     connection_set_phase(connection, PHASE_WRITING);
 }
@@ -82,6 +91,15 @@ static void finish_if_written(struct bufferevent *bev, void *arg)
     int fd = connection->fd;
     if (connection_unsent(connection) > 0)
         return;
+    /* If evhttp ended this response, it would close the socket immediately.  A client that is still
+     * sending would get a reset, and might lose the response.  So the request stays open in evhttp
+     * until the connection is freed, and only the memory of its head remains in use. */
+    if (connection->head.close && !connection->head.is_last_input) {
+        size_t head_size = connection->head.size;
+        connection_set_buffered(connection, head_size > SMALL_BODY_MAX ? head_size : 0);
+        connection_close_gracefully(connection);
+        return;
+    }
     if (connection->unended != NULL)
         evhttp_send_reply_end(connection->unended);
     else
@@ -93,13 +111,11 @@ static void finish_if_written(struct bufferevent *bev, void *arg)
 static void finish(struct http_request *request, struct evhttp_request *unended)
 {
     struct connection *connection = request->connection;
-    /* The header is sent.  evhttp would now close at once, which may reset the connection before
-     * the client has read the response. */
-    if (connection->head.close)
-        evhttp_remove_header(evhttp_request_get_output_headers(request->ev), "Connection");
-    if (connection->head.close && connection->head.http10)
-        evhttp_add_header(evhttp_request_get_input_headers(request->ev), "Connection",
-                          "keep-alive");
+    /* While a connection closes, evhttp keeps the request.  Free the body, which may be large. */
+    if (connection->head.close) {
+        struct evbuffer *body = evhttp_request_get_input_buffer(request->ev);
+        evbuffer_drain(body, evbuffer_get_length(body));
+    }
     connection->request = NULL;
     connection->unended = unended;
     reply_drop(request);
