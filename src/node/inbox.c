@@ -3,14 +3,32 @@
  * frame of an unknown type is skipped: it may have been queued before this node went back to an
  * older program. */
 
-#include "health/health.h"
+#include "inbox.h"
+
+#include "health/charge_limit.h"
+#include "health/digest_check.h"
+#include "health/health_probes.h"
 #include "health/space.h"
-#include "membership/membership.h"
+#include "membership/change_requests.h"
+#include "membership/lost_writes.h"
+#include "membership/peer_identity.h"
 #include "peers.h"
+#include "replication/follower_pacing.h"
 #include "replication/log_writer.h"
-#include "replication/replication.h"
-#include "requests/requests.h"
-#include "snapshot/snapshots.h"
+#include "replication/raft_core.h"
+#include "requests/forwarded_requests.h"
+#include "requests/leader_info.h"
+#include "requests/reads.h"
+#include "requests/writes.h"
+#include "snapshot/snapshot_fetch.h"
+#include "snapshot/snapshot_send.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/cluster_version.h>
+#include <holdfast/err.h>
+#include <holdfast/log.h>
+#include <holdfast/panic.h>
+#include <holdfast/statemachine.h>
 
 #include <inttypes.h>
 #include <stdio.h>

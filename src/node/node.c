@@ -1,18 +1,51 @@
 /* node.c - the node's lifecycle: startup from the stores, loop iterations and shutdown.  Also
  * passes events between the modules. */
-#include "health/health.h"
+#include <holdfast/node.h>
+
+#include "health/charge_limit.h"
+#include "health/digest_check.h"
+#include "health/health_probes.h"
 #include "health/latency.h"
+#include "health/leadership.h"
+#include "health/probation.h"
+#include "health/repair.h"
+#include "health/scrub_schedule.h"
 #include "health/serving.h"
 #include "health/space.h"
+#include "inbox.h"
+#include "membership/change_requests.h"
 #include "membership/configs.h"
-#include "membership/membership.h"
+#include "membership/learner_promotion.h"
+#include "membership/lost_writes.h"
 #include "membership/refusals.h"
 #include "membership/split_guard.h"
 #include "membership/survivors.h"
+#include "node_private.h"
+#include "peers.h"
+#include "replication/apply_log.h"
+#include "replication/follower_pacing.h"
+#include "replication/leader_promise.h"
+#include "replication/log_compaction.h"
 #include "replication/log_writer.h"
-#include "replication/replication.h"
-#include "requests/requests.h"
-#include "snapshot/snapshots.h"
+#include "replication/outbox.h"
+#include "replication/raft_core.h"
+#include "replication/term_history.h"
+#include "requests/access.h"
+#include "requests/history_retention.h"
+#include "requests/leader_info.h"
+#include "requests/leases.h"
+#include "requests/reads.h"
+#include "requests/watches.h"
+#include "requests/writes.h"
+#include "snapshot/defragmenter.h"
+#include "snapshot/snapshot_fetch.h"
+#include "snapshot/snapshot_send.h"
+#include "status.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/limits.h>
+#include <holdfast/log.h>
+#include <holdfast/panic.h>
 
 #include <inttypes.h>
 #include <stdio.h>

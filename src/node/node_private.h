@@ -17,12 +17,18 @@
 #ifndef NODE_NODE_PRIVATE_H
 #define NODE_NODE_PRIVATE_H
 
-#include <holdfast/arithmetic.h>
-#include <holdfast/log.h>
-#include <holdfast/node.h>
-#include <holdfast/panic.h>
+#include "membership/configs.h"
+#include "peers.h"
 
-#include "op_list.h"
+#include <holdfast/arithmetic.h>
+#include <holdfast/err.h>
+#include <holdfast/node.h>
+#include <holdfast/op.h>
+#include <holdfast/peer.h>
+#include <holdfast/raft.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
+#include <holdfast/wire.h>
 
 #include <bsd/sys/queue.h> /* TAILQ_FOREACH_SAFE */
 
@@ -254,21 +260,5 @@ static inline bool node_is_diverged(const struct node *node)
 {
     return statemachine_divergence(node->sm) != DIVERGENCE_NONE;
 }
-
-/* ---- inbox.c: the network's callbacks (struct network_events; arg is the node) */
-
-enum verdict inbox_body(void *arg, const struct envelope *envelope, struct blob *body,
-                        struct slice frames, char *why);
-void inbox_unreachable(void *arg, raft_id id, enum lane lane);
-void inbox_unsent(void *arg, raft_id to, struct slice bytes);
-/* The leader's entries do not reach this node, or do not fit. */
-void inbox_want_snapshot(struct node *node);
-
-/* ---- status.c: completes operations and fills in their optional outputs: node_status, node_stats
- * and the like in holdfast/node.h */
-
-void status_complete(struct node *node, struct op *op);
-/* True: the op is completed, and its submitter knows where the leader is. */
-bool status_redirect_to_leader(struct node *node, struct op *op);
 
 #endif

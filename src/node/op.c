@@ -1,7 +1,10 @@
 /* op.c - the memory that an op owns: how results are copied into it, and released. */
 #include <holdfast/op.h>
 
+#include <holdfast/kv.h>
+
 #include <stdlib.h>
+#include <string.h>
 
 static void continue_after(struct blob **after, const struct list_result *page)
 {

@@ -3,7 +3,7 @@
 #define NODE_OP_LIST_H
 
 #include <holdfast/arithmetic.h>
-#include <holdfast/node.h>
+#include <holdfast/op.h>
 
 TAILQ_HEAD(op_list, op);
 

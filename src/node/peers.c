@@ -2,8 +2,14 @@
  * and detects duplicate requests. */
 #include "peers.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/cluster_version.h>
+#include <holdfast/log.h>
+#include <holdfast/statemachine.h>
+
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 enum { FORGET_MS = 60 * 1000 }; /* a non-member is dropped after this long without contact */
 

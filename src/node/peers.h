@@ -12,6 +12,11 @@
 
 #include "node_private.h"
 
+#include <holdfast/limits.h>
+#include <holdfast/peer.h>
+#include <holdfast/raft.h>
+#include <holdfast/wire.h>
+
 enum { TIMINGS = 5 };
 struct timings { /* the last samples; 0: none */
     uint32_t us[TIMINGS], next;

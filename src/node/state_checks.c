@@ -3,7 +3,11 @@
  * Valid checksums do not prove that the contents are usable, and a state that the state machine
  * rejects would make every later start fail. */
 #include "node_private.h"
+
+#include <holdfast/err.h>
+#include <holdfast/node.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
 #include <holdfast/verify.h>
 
 static enum err load(struct state_store *store)

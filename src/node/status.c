@@ -1,21 +1,40 @@
 /* status.c - builds the node's status, statistics and member list, and completes ops with them. */
 
-#include "health/health.h"
+#include "status.h"
+
+#include "health/health_probes.h"
 #include "health/latency.h"
+#include "health/member_health.h"
+#include "health/repair.h"
+#include "health/scrub_schedule.h"
 #include "health/serving.h"
 #include "health/space.h"
 #include "membership/configs.h"
-#include "membership/membership.h"
 #include "membership/split_guard.h"
 #include "membership/survivors.h"
 #include "peers.h"
 #include "replication/log_writer.h"
-#include "requests/requests.h"
-#include "snapshot/snapshots.h"
+#include "requests/history_retention.h"
+#include "requests/leases.h"
+#include "requests/watches.h"
+#include "snapshot/defragmenter.h"
+#include "snapshot/snapshot_fetch.h"
+#include "snapshot/snapshot_send.h"
 
+#include <holdfast/arithmetic.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
+#include <holdfast/node.h>
+#include <holdfast/panic.h>
+#include <holdfast/peer.h>
+#include <holdfast/raft.h>
+#include <holdfast/statemachine.h>
 #include <holdfast/text.h>
+#include <holdfast/wire.h>
 
 #include <stdio.h>
+#include <string.h>
 
 static void copy_text(char *out, size_t size, struct slice text)
 {

@@ -1,6 +1,6 @@
 /* test_node_digest.c - a diverged node is detected, refuses clients, does not lead, and still
  * votes.  Without a majority for any digest, no node serves. */
-#include "src/node/health/health.h"
+#include "src/node/health/digest_check.h"
 #include "src/statemachine/mvcc/rows.h"
 #include "src/storage/memory/memory_disk.h"
 #include "tests/support/cluster.h"

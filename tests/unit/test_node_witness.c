@@ -1,14 +1,15 @@
 /* test_node_witness.c - whole nodes with a witness: its roster, its writes, and what the nodes with
  * data do differently. */
 #include "src/node/membership/configs.h"
-#include "src/node/membership/membership.h"
+#include "src/node/membership/roster.h"
 #include "src/node/replication/log_writer.h"
-#include "src/node/replication/replication.h"
+#include "src/node/replication/term_history.h"
 #include "tests/paper/raft_fixture.h"
 #include "tests/support/cluster.h"
 #include "tests/support/hostile_peer.h"
 #include "tests/support/memory_faults.h"
 
+#include <holdfast/log.h>
 #include <holdfast/mark_row.h>
 
 enum { W = 2, SETTLE_MS = 5000 };

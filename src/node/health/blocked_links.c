@@ -3,10 +3,13 @@
  *
  * A link counts as working until large data has stalled on it.  So if all links are bad, the
  * leadership moves until the members know that, and then stays. */
-#include "health.h"
+#include "blocked_links.h"
 
 #include "../membership/configs.h"
 #include "../peers.h"
+
+#include <holdfast/log.h>
+#include <holdfast/wire.h>
 
 #include <inttypes.h>
 

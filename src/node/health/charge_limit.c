@@ -3,10 +3,17 @@
  * Applying enforces it, so nothing here affects safety.  The leader holds a write back only to keep
  * an entry that would be refused out of the log. */
 
+#include "charge_limit.h"
+
 #include "../membership/configs.h"
 #include "../peers.h"
-#include "health.h"
+#include "leadership.h"
+#include "member_health.h"
 #include "space.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/limits.h>
+#include <holdfast/statemachine.h>
 
 enum {
     COMPACTION_WAIT_US = 1000 * 1000, /* a write waits this long for the history's space */

@@ -8,6 +8,8 @@
 #ifndef NODE_HEALTH_DIAGNOSIS_H
 #define NODE_HEALTH_DIAGNOSIS_H
 
+#include <holdfast/limits.h>
+#include <holdfast/raft.h>
 #include <holdfast/wire.h>
 
 struct member_sample {

@@ -13,12 +13,18 @@
  * If a majority replies but no digest has a majority, all nodes that replied stop serving.  The
  * leader keeps asking, so that a returning member can break the tie.  The Raft core is not
  * involved. */
-#include "health.h"
+#include "digest_check.h"
 
 #include "../membership/configs.h"
 #include "../peers.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/log.h>
+#include <holdfast/peer.h>
+#include <holdfast/statemachine.h>
+
 #include <inttypes.h>
+#include <string.h>
 
 enum {
     NEWEST_MAX = 1024, /* entries for which the state's digest is remembered */

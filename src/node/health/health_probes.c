@@ -2,15 +2,24 @@
  * clocks.  A measurement is the best of its last samples:
  * load delays some of them, a bad disk or link delays all. */
 
+#include "health_probes.h"
+
 #include "../membership/configs.h"
-#include "../membership/membership.h"
+#include "../membership/roster.h"
 #include "../membership/split_guard.h"
 #include "../peers.h"
 #include "../replication/log_writer.h"
 #include "diagnosis.h"
-#include "health.h"
 #include "latency.h"
+#include "member_health.h"
 #include "space.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/blob.h>
+#include <holdfast/histogram.h>
+#include <holdfast/limits.h>
+#include <holdfast/log.h>
+#include <holdfast/peer.h>
 
 #include <inttypes.h>
 

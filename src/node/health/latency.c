@@ -14,9 +14,16 @@
 #include "../moving_average.h"
 #include "../peers.h"
 #include "../replication/log_writer.h"
-#include "../replication/replication.h"
+#include "../replication/raft_core.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/blob.h>
+#include <holdfast/log.h>
+#include <holdfast/raft.h>
+#include <holdfast/wire.h>
 
 #include <inttypes.h>
+#include <string.h>
 
 enum {
     WRITE_MAX_MS = 5000, /* longer measurements stretch no timeout further */

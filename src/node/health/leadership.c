@@ -4,11 +4,22 @@
  * steps down in the hope that another member is elected: it names one that can be.  The exception
  * is a leader whose links are blocked, because no successor could catch up. */
 
+#include "leadership.h"
+
 #include "../membership/configs.h"
+#include "../peers.h"
 #include "../replication/flush_policy.h"
-#include "../replication/replication.h"
-#include "health.h"
+#include "../replication/raft_core.h"
+#include "blocked_links.h"
+#include "health_probes.h"
+#include "member_health.h"
+#include "probation.h"
 #include "space.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/blob.h>
+#include <holdfast/log.h>
+#include <holdfast/statemachine.h>
 
 #include <inttypes.h>
 

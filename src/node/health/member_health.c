@@ -2,9 +2,11 @@
  *
  * Lag is measured in rounds, as in thesis 4.2.1.  A round ends when the member has stored all that
  * the leader's log held at its start.  A member keeps up if a round takes less than a timeout. */
-#include "health.h"
+#include "member_health.h"
 
-#include "../replication/replication.h"
+#include "../peers.h"
+#include "../replication/raft_core.h"
+#include "blocked_links.h"
 #include "space.h"
 
 enum health health_own(const struct node *node)

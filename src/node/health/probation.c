@@ -5,13 +5,18 @@
  * slow disk must complete several quick writes in a row first.  If the clients make none, the node
  * makes test writes.  The network and the clock need no probation: they are measured all the time.
  */
-#include "health.h"
+#include "probation.h"
 
+#include "../peers.h"
+#include "../replication/leader_promise.h"
 #include "../replication/log_writer.h"
-#include "../replication/replication.h"
 #include "diagnosis.h"
 #include "latency.h"
 #include "space.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/blob.h>
+#include <holdfast/wire.h>
 
 struct probation {
     uint32_t writes_due; /* quick ones in a row; 0: the disk is trusted */

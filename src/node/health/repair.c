@@ -11,15 +11,22 @@
  *
  * The new state may be older than the damaged one, and may lack a revocation that clients have
  * seen.  So the repair stays in progress, across restarts, until the node has caught up. */
-#include "health.h"
+#include "repair.h"
 
 #include "../membership/configs.h"
 #include "../peers.h"
 #include "../replication/log_writer.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/log.h>
+#include <holdfast/raft.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/wire.h>
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 static const char REPAIRS_ROW[] = "repairs", IN_PROGRESS[] = " and one in progress",
                   REPLACING[] = " and a replacement in progress", AUTH_ROW[] = "auth",

@@ -1,9 +1,14 @@
 /* scrub_schedule.c - decides when the state is scrubbed.  The first scrub comes soon after the
  * start, so that a node that restarts every day is scrubbed too, and at a random time, so that the
  * members take turns. */
-#include "health.h"
+#include "scrub_schedule.h"
 
 #include "space.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/log.h>
 
 #include <inttypes.h>
 

@@ -5,8 +5,12 @@
  * they must be cheap. */
 #include "serving.h"
 
-#include "health.h"
+#include "blocked_links.h"
+#include "repair.h"
 #include "space.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/raft.h>
 
 enum {
     /* The default of --timeout.  A node that is further behind would let such a read time out. */

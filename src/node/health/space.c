@@ -9,7 +9,15 @@
 #include "space.h"
 
 #include "../replication/log_writer.h"
-#include "../replication/replication.h"
+#include "../replication/outbox.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
+#include <holdfast/log.h>
+#include <holdfast/raft.h>
+#include <holdfast/shortage.h>
+#include <holdfast/statemachine.h>
 
 #include <inttypes.h>
 

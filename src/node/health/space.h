@@ -5,6 +5,11 @@
 
 #include "../node_private.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/node.h>
+#include <holdfast/storage.h>
+#include <holdfast/wire.h>
+
 /* The result of the last measurement. */
 struct space_sample {
     uint64_t at_ms;

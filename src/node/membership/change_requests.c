@@ -3,11 +3,19 @@
  *
  * A request describes a target state, so it is idempotent: if the leader fails, it is resent to the
  * next one. */
-#include "membership.h"
+#include "change_requests.h"
 
-#include "../health/health.h"
+#include "../health/leadership.h"
+#include "../health/member_health.h"
+#include "../op_list.h"
 #include "../peers.h"
 #include "configs.h"
+#include "member_plan.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/peer.h>
 
 #include <stdio.h>
 

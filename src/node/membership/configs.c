@@ -7,9 +7,18 @@
 
 #include "../peers.h"
 
+#include <holdfast/arithmetic.h>
+#include <holdfast/cluster_version.h>
+#include <holdfast/log.h>
+#include <holdfast/node.h>
+#include <holdfast/panic.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum { CONFIGS_MAX = RAFT_CONFIGS_MAX + 1 };
 

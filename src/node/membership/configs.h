@@ -13,6 +13,12 @@
 
 #include "../node_private.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
+#include <holdfast/raft.h>
+#include <holdfast/wire.h>
+
 struct configs {
     struct config_at {
         raft_index index; /* of its log entry */

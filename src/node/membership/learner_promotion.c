@@ -2,11 +2,20 @@
  *
  * A learner that keeps up is promoted, and the member it replaces is removed in the same change.  A
  * learner that never connected is dropped. */
-#include "membership.h"
+#include "learner_promotion.h"
 
-#include "../health/health.h"
-#include "../replication/replication.h"
+#include "../health/member_health.h"
+#include "../peers.h"
+#include "../replication/raft_core.h"
 #include "configs.h"
+#include "member_plan.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/log.h>
+#include <holdfast/raft.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/wire.h>
 
 #include <inttypes.h>
 

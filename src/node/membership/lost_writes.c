@@ -6,17 +6,22 @@
  * them).  Within a term, a log never shrinks below an index acknowledged in that term, even if
  * messages are delayed, lost or duplicated.  So a node with a shorter log has lost writes.  It
  * records that durably, stops, and refuses to restart. */
-#include "membership.h"
+#include "lost_writes.h"
 
-#include "../health/health.h"
+#include "../health/digest_check.h"
 #include "../peers.h"
 #include "../replication/log_writer.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
 #include <holdfast/hex.h>
+#include <holdfast/log.h>
+#include <holdfast/peer.h>
 
 #include <inttypes.h>
 #include <sha256.h>
 #include <stdio.h>
+#include <string.h>
 
 static const char ROW[] = "lost_writes";
 

@@ -2,17 +2,25 @@
  *
  * What is planned for a learner is stored in the configuration, so the next leader can continue it.
  * learner_promotion.c makes the automatic changes. */
-#include "membership.h"
+#include "member_plan.h"
 
-#include <holdfast/text.h>
-
-#include "../health/health.h"
-#include "../replication/replication.h"
+#include "../health/leadership.h"
+#include "../health/member_health.h"
+#include "../peers.h"
+#include "../replication/raft_core.h"
 #include "configs.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/blob.h>
+#include <holdfast/limits.h>
+#include <holdfast/node.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/text.h>
 
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 
 __attribute__((format(printf, 3, 4))) static enum err refuse(struct plan *plan, enum err err,
                                                              const char *format, ...)

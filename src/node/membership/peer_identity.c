@@ -4,15 +4,22 @@
  *
  * The Raft core counts no vote and no acknowledgement from another data directory.  Here such a
  * node is refused with the reason; refusals.h says what it concludes from that. */
-#include "membership.h"
+#include "peer_identity.h"
 
 #include "../peers.h"
 #include "configs.h"
 #include "refusals.h"
 #include "split_guard.h"
 
+#include <holdfast/cluster_version.h>
+#include <holdfast/log.h>
+#include <holdfast/raft.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
+
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 /* Refusals begin with a word that the refused node understands.  Both nodes log them, so they say
  * which node they mean. */

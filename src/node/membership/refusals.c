@@ -4,6 +4,16 @@
 #include "../peers.h"
 #include "configs.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/limits.h>
+#include <holdfast/log.h>
+#include <holdfast/peer.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
+#include <holdfast/wire.h>
+
+#include <string.h>
+
 bool refusals_is_lone_founder(const struct node *node)
 {
     const struct identity *own = &node->config.identity;

@@ -16,6 +16,8 @@
 
 #include "../node_private.h"
 
+#include <holdfast/raft.h>
+
 /* The words with which refusals begin, in addition to those of holdfast/peer.h. */
 #define REFUSAL_REMOVED "removed"
 /* The refused node is in another cluster, but the refusing node's cluster lists it as a member. */

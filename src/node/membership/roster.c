@@ -1,7 +1,9 @@
 /* roster.c - copies the leader's applied members into a witness's otherwise empty state. */
-#include "membership.h"
+#include "roster.h"
 
 #include "configs.h"
+
+#include <holdfast/statemachine.h>
 
 uint64_t roster_checksum(const struct node *node)
 {

@@ -5,7 +5,17 @@
 #include "../replication/log_writer.h"
 #include "configs.h"
 
+#include <holdfast/arithmetic.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
+#include <holdfast/log.h>
+#include <holdfast/peer.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
+
 #include <stdio.h>
+#include <string.h>
 
 static const char LINEAGE_WORD[] = "; lineage ", DRILL_ROW[] = "drill";
 

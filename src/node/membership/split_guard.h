@@ -25,6 +25,10 @@
 
 #include "../node_private.h"
 
+#include <holdfast/node.h>
+#include <holdfast/raft.h>
+#include <holdfast/wire.h>
+
 void split_start(struct node *node); /* restores a fence that an earlier run has recorded */
 void split_run(struct node *node);
 

@@ -5,6 +5,13 @@
 #include "../peers.h"
 #include "configs.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/limits.h>
+#include <holdfast/log.h>
+#include <holdfast/raft.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
+
 #include <stdio.h>
 #include <string.h>
 

@@ -17,6 +17,8 @@
 
 #include "../node_private.h"
 
+#include <holdfast/node.h>
+
 /* Forgets survivors that have stopped reporting, and logs the end of the alarm. */
 void survivors_run(struct node *node);
 /* A survivor, which may be this node, has found a second cluster that has a leader. */

@@ -1,10 +1,19 @@
 /* apply_log.c - applies committed entries to the state machine and schedules its flushes.  The work
  * of one iteration is bounded, so that peers and clients are served in between. */
-#include "replication.h"
+#include "apply_log.h"
 
 #include "../health/space.h"
 #include "flush_policy.h"
 #include "log_writer.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/histogram.h>
+#include <holdfast/log.h>
+#include <holdfast/panic.h>
+#include <holdfast/raft.h>
+#include <holdfast/statemachine.h>
 
 #include <inttypes.h>
 

@@ -3,6 +3,9 @@
 
 #include "../health/space.h"
 
+#include <holdfast/arithmetic.h>
+#include <holdfast/statemachine.h>
+
 enum {
     APPENDED_FLUSH_BYTES = 4 * 1024 * 1024,
     WORK_FLUSH_BYTES = 4 * WORK_BUFFER_BYTES, /* what a unit of work may add to a flush */

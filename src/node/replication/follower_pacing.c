@@ -5,10 +5,12 @@
  * (config.linger_ms), so that several writes travel, and are flushed to their disks, together. This
  * affects latency only: a follower that turns slow delays one or two commits by a linger
  * interval, and then another one takes its place among the quickest. */
-#include "replication.h"
+#include "follower_pacing.h"
 
 #include "../membership/configs.h"
 #include "../moving_average.h"
+
+#include <holdfast/wire.h>
 
 enum { LAG_MAX = 16 * 1024 }; /* a follower that is further behind has to catch up first */
 

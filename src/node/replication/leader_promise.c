@@ -1,9 +1,12 @@
 /* leader_promise.c - a restart must not shorten a promise, even if --election-timeout changes.  So
  * the longest possible promise is stored in a log meta row before it is made, and kept until it
  * expires. */
-#include "replication.h"
+#include "leader_promise.h"
 
 #include "log_writer.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -4,11 +4,18 @@
  * followers that lag a little, so that they need no snapshot.  The log is shortened in steps of
  * STEP_ENTRIES, which piggyback on regular log writes (log_writer.c), so no client's write waits
  * for it. */
-#include "replication.h"
+#include "log_compaction.h"
 
 #include "../health/space.h"
-#include "../snapshot/snapshots.h"
+#include "../snapshot/snapshot_send.h"
 #include "log_writer.h"
+#include "raft_core.h"
+#include "term_history.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/blob.h>
+#include <holdfast/panic.h>
+#include <holdfast/statemachine.h>
 
 enum {
     STEP_ENTRIES = 512,    /* dropped in one write of the log */

@@ -6,10 +6,17 @@
 
 #include "../moving_average.h"
 
+#include <holdfast/arithmetic.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/histogram.h>
 #include <holdfast/memory_limit.h>
+#include <holdfast/panic.h>
+#include <holdfast/statemachine.h>
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum {
     TAIL_BYTES_MAX = 8 * 1024 * 1024,

@@ -11,6 +11,9 @@
 
 #include "../node_private.h"
 
+#include <holdfast/raft.h>
+#include <holdfast/storage.h>
+
 enum { LOG_WRITES_MAX = 256 }; /* a step takes at most one */
 
 void log_writer_start(struct node *node, const struct log_boot *log);

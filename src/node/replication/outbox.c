@@ -1,9 +1,19 @@
 /* outbox.c - sends the core's messages: now, or when the write that they wait for is durable.
  * An append is turned into frames here: its entries are fetched, split by number and size. */
-#include "replication.h"
+#include "outbox.h"
 
-#include "../membership/membership.h"
+#include "../membership/lost_writes.h"
+#include "../peers.h"
+#include "follower_pacing.h"
+#include "leader_promise.h"
 #include "log_writer.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/panic.h>
+#include <holdfast/peer.h>
+#include <holdfast/wire.h>
+
+#include <string.h>
 
 enum {
     HELD_MAX = 1024, /* messages that wait for their ticket; beyond, the oldest is dropped */

@@ -1,14 +1,24 @@
 /* raft_core.c - steps the Raft core and executes its update: log writes and messages.  Other
  * effects of a step are reported to node.c. */
 
-#include "../membership/configs.h"
-#include "log_writer.h"
-#include "replication.h"
+#include "raft_core.h"
 
+#include "../membership/configs.h"
+#include "../peers.h"
+#include "follower_pacing.h"
+#include "log_writer.h"
+#include "outbox.h"
+#include "term_history.h"
+
+#include <holdfast/err.h>
+#include <holdfast/log.h>
 #include <holdfast/mark_row.h>
+#include <holdfast/op.h>
+#include <holdfast/panic.h>
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 struct core {
     struct raft_update update; /* of the last step */

@@ -4,12 +4,18 @@
  * A leader has all committed entries, unless a member has lost data: with an old copy of its
  * directory, it can help elect a leader that lacks them.  It can even vote twice in a term, so the
  * checksum of the first entry tells two leaders of one term apart. */
-#include "replication.h"
+#include "term_history.h"
 
 #include "log_writer.h"
 
+#include <holdfast/arithmetic.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/statemachine.h>
+
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 enum { TERMS_MAX = 1024 }; /* fewer if their text does not fit into the rows */
 

@@ -2,9 +2,18 @@
  *
  * The local state may lag, and lack a token just created through another node.  So a denied op is
  * rechecked against the latest state.  Every node checks a write once more when applying it. */
-#include "requests.h"
+#include "access.h"
+
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/cluster_version.h>
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/wire.h>
 
 #include <stdio.h>
+#include <string.h>
 
 /* ---- what an op needs */
 

@@ -1,6 +1,8 @@
 /* fair_queue.c - keeps a list for each client that has ops, and serves the lists round-robin. */
 #include "fair_queue.h"
 
+#include <holdfast/blob.h>
+
 #include <stdlib.h>
 
 struct client_queue {

@@ -4,6 +4,8 @@
 
 #include "../op_list.h"
 
+#include <holdfast/op.h>
+
 #include <bsd/sys/tree.h>
 
 struct fair_queue { /* an empty one owns no memory */

@@ -4,10 +4,21 @@
  * A request names the term of the leader that it is meant for.  If that term began before this
  * process started, an earlier run may have applied the request, and it must not be applied twice.
  * So such a request is not answered at all. */
-#include "requests.h"
+#include "forwarded_requests.h"
 
-#include "../membership/membership.h"
-#include "../replication/replication.h"
+#include "../membership/change_requests.h"
+#include "../peers.h"
+#include "../replication/follower_pacing.h"
+#include "reads.h"
+#include "writes.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/node.h>
+#include <holdfast/op.h>
+#include <holdfast/peer.h>
+
+#include <string.h>
 
 struct remote {
     struct op op; /* first: freeing it frees all of this */

@@ -3,10 +3,22 @@
  * The history is as long as configured.  It is cut earlier when a majority has no space for a
  * write, but not for a minority, which falls behind instead. */
 
-#include "../health/health.h"
+#include "history_retention.h"
+
+#include "../health/charge_limit.h"
 #include "../health/space.h"
 #include "../replication/flush_policy.h"
-#include "requests.h"
+#include "writes.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/log.h>
+#include <holdfast/node.h>
+#include <holdfast/op.h>
+#include <holdfast/raft.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/wire.h>
 
 #include <inttypes.h>
 

@@ -1,10 +1,19 @@
 /* leader_info.c - fetches the leader's view of the cluster (OP_INFO).  The view names members only
  * by id, so a follower returns it once it has applied up to the leader's commit index. */
-#include "requests.h"
+#include "leader_info.h"
 
-#include "../health/health.h"
+#include "../health/blocked_links.h"
+#include "../health/member_health.h"
 #include "../membership/configs.h"
+#include "../op_list.h"
 #include "../peers.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
+#include <holdfast/peer.h>
+#include <holdfast/statemachine.h>
 
 enum { TIMEOUT_MS = 500 }; /* after this the client gets this node's own view */
 

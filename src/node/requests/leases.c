@@ -14,9 +14,21 @@
  *
  * The state machine keeps the leases sorted by `due_ms`.  A deadline holds only for the term that
  * set it, so those of earlier terms come first, and a new leader revisits them. */
-#include "requests.h"
+#include "leases.h"
 
 #include "../membership/configs.h"
+#include "reads.h"
+#include "writes.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/raft.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/wire.h>
+
+#include <stdlib.h>
 
 /* ---- the lease clock lets a new leader continue a lease's time, instead of starting it again.
  *

@@ -7,7 +7,18 @@
  * A *lookup in the past* finds the revision of a time, or an old version of a key.  It reads other
  * changes on its way, so a small request may cost much.  Each iteration does a limited amount of
  * these lookups at once, and the rest queue like large reads. */
-#include "requests.h"
+#include "queries.h"
+
+#include "access.h"
+#include "history_retention.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/kv.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/when.h>
+#include <holdfast/wire.h>
 
 enum {
     LARGE_VALUE = 64 * 1024,

@@ -1,12 +1,24 @@
 /* reads.c - serves client reads.  A linearizable read needs an index that was committed when it
  * arrived (ReadIndex, thesis 6.4), and is served once that index is applied.  The reads of one loop
  * iteration share one request to the Raft core, or to the leader. */
-#include "requests.h"
+#include "reads.h"
 
 #include "../health/serving.h"
 #include "../health/space.h"
-#include "../replication/replication.h"
+#include "../op_list.h"
+#include "../peers.h"
+#include "../replication/raft_core.h"
+#include "access.h"
 #include "fair_queue.h"
+#include "queries.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/limits.h>
+#include <holdfast/node.h>
+#include <holdfast/peer.h>
+#include <holdfast/statemachine.h>
 
 enum {
     ROUNDS_MAX = 2,               /* in flight; reads that come meanwhile share the next */

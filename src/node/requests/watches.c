@@ -5,9 +5,21 @@
  * so a change costs as much for one watch as for ten thousand.  Its watches then read from there,
  * one after the other; each is submitted again for what follows. */
 
+#include "watches.h"
+
 #include "../health/serving.h"
+#include "../op_list.h"
+#include "access.h"
+#include "history_retention.h"
 #include "range_index.h"
-#include "requests.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
+#include <holdfast/node.h>
+#include <holdfast/statemachine.h>
 
 #include <stdlib.h>
 

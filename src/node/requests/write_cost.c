@@ -1,7 +1,7 @@
 /* write_cost.c - computes the pause that follows an expensive write. */
 #include "write_cost.h"
 
-#include "../node_private.h"
+#include <holdfast/arithmetic.h>
 
 enum {
     PAUSE_FACTOR = 3,

@@ -5,21 +5,30 @@
  * the write was applied; otherwise it never will be.  Until then its outcome is unknown, and a
  * timeout reports that (B48).  A write that was certainly not applied is retried until its
  * deadline. */
-#include "requests.h"
+#include "writes.h"
 
-#include "../health/health.h"
+#include "../health/charge_limit.h"
 #include "../health/serving.h"
 #include "../health/space.h"
 #include "../membership/configs.h"
+#include "../op_list.h"
+#include "../peers.h"
 #include "../replication/flush_policy.h"
 #include "../replication/log_writer.h"
-#include "../replication/replication.h"
+#include "../replication/outbox.h"
+#include "../replication/raft_core.h"
+#include "access.h"
 #include "batching.h"
 #include "fair_queue.h"
 #include "write_cost.h"
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/budget.h>
+#include <holdfast/histogram.h>
+#include <holdfast/limits.h>
 #include <holdfast/memory_limit.h>
+#include <holdfast/peer.h>
+#include <holdfast/statemachine.h>
 
 enum {
     SMALL_BATCH_BYTES = 128 * 1024, /* up to here, a commit's time hardly grows with its size */

@@ -5,12 +5,24 @@
  * copies have no compacted value.  The log goes first: its copy is small, and frees space for the
  * state's.  The state's copy is installed like a snapshot from the leader.  It has the same rows as
  * the old file, so the state machine and its write buffer continue on top of it. */
-#include "snapshots.h"
+#include "defragmenter.h"
 
 #include "../health/space.h"
+#include "../op_list.h"
+#include "../replication/apply_log.h"
+#include "../replication/log_compaction.h"
 #include "../replication/log_writer.h"
-#include "../replication/replication.h"
+#include "snapshot_fetch.h"
+#include "snapshot_send.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/log.h>
+#include <holdfast/panic.h>
+#include <holdfast/progress.h>
+#include <holdfast/raft.h>
+#include <holdfast/shortage.h>
+#include <holdfast/statemachine.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>

@@ -16,14 +16,28 @@
  * A node acknowledges an entry only while its state and its log together hold all entries up to it,
  * so every copy that a majority counts is enough to rebuild the data.  That is why a follower
  * without space for the snapshot stays behind, even if no delete can be committed without it. */
-#include "snapshots.h"
+#include "snapshot_fetch.h"
 
-#include "../health/health.h"
+#include "../health/member_health.h"
 #include "../health/space.h"
 #include "../membership/configs.h"
-#include "../replication/replication.h"
+#include "../peers.h"
+#include "../replication/raft_core.h"
+#include "../replication/term_history.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
+#include <holdfast/log.h>
+#include <holdfast/panic.h>
+#include <holdfast/peer.h>
+#include <holdfast/progress.h>
+#include <holdfast/shortage.h>
+#include <holdfast/statemachine.h>
 
 #include <inttypes.h>
+#include <string.h>
 
 enum {
     CHUNK_BYTES = 256 * 1024, /* asked for at a time, unless configured */

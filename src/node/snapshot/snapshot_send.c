@@ -5,13 +5,27 @@
  * serve several.  The snapshot store's thread does the work on files.  Transfers slow down
  * while they delay commits (transfer_pace.h), and a follower that is silent for too long loses its
  * slot.  A transfer is ended if it holds space that writes need. */
-#include "snapshots.h"
+#include "snapshot_send.h"
 
 #include "../health/serving.h"
 #include "../health/space.h"
 #include "../membership/configs.h"
-#include "../replication/replication.h"
+#include "../peers.h"
+#include "../replication/raft_core.h"
+#include "../replication/term_history.h"
+#include "snapshot_space.h"
 #include "transfer_pace.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/histogram.h>
+#include <holdfast/limits.h>
+#include <holdfast/log.h>
+#include <holdfast/panic.h>
+#include <holdfast/peer.h>
+#include <holdfast/progress.h>
+#include <holdfast/statemachine.h>
 
 #include <inttypes.h>
 

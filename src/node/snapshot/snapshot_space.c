@@ -1,7 +1,11 @@
 /* snapshot_space.c - moves a snapshot that pins too much of the state to a temporary file. */
-#include "snapshots.h"
+#include "snapshot_space.h"
 
 #include "../health/space.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/err.h>
+#include <holdfast/log.h>
 
 #include <inttypes.h>
 

@@ -13,7 +13,7 @@
 
 #include "src/node/membership/configs.h"
 #include "src/node/replication/log_writer.h"
-#include "src/node/snapshot/snapshots.h"
+#include "src/node/snapshot/snapshot_fetch.h"
 #include "src/storage/memory/memory_disk.h"
 #include "tests/linear/linear.h"
 #include "tests/sim/machine.h"

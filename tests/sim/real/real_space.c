@@ -6,7 +6,7 @@
 #include "src/node/health/space.h"
 #include "src/node/membership/configs.h"
 #include "src/node/peers.h"
-#include "src/node/requests/requests.h"
+#include "src/node/requests/history_retention.h"
 #include "tests/sim/mutants.h"
 #include "tests/sim/real/real.h"
 

@@ -1,7 +1,7 @@
 /* real_versions.c - clusters of two releases (I29).  Nodes change between the old program and the
  * next one, an operator finalizes the upgrade, and a client sends the next release's command, all
  * at any time.  The two programs differ only in cluster_version_supported. */
-#include "src/node/requests/requests.h"
+#include "src/node/requests/writes.h"
 #include "tests/sim/real/real.h"
 
 #include <inttypes.h>

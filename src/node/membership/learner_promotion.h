@@ -1,0 +1,11 @@
+/* learner_promotion.h - the leader's automatic changes. */
+#ifndef NODE_MEMBERSHIP_LEARNER_PROMOTION_H
+#define NODE_MEMBERSHIP_LEARNER_PROMOTION_H
+
+#include "../node_private.h"
+
+void promotion_start(struct node *node);
+void promotion_run(struct node *node);
+uint64_t promotion_deadline(const struct node *node);
+
+#endif
