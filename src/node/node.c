@@ -20,6 +20,7 @@
 #include "membership/refusals.h"
 #include "membership/split_guard.h"
 #include "membership/survivors.h"
+#include "modes.h"
 #include "node_private.h"
 #include "peers.h"
 #include "replication/apply_log.h"
@@ -41,6 +42,7 @@
 #include "snapshot/snapshot_fetch.h"
 #include "snapshot/snapshot_send.h"
 #include "status.h"
+#include "timeouts.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/limits.h>
@@ -80,9 +82,9 @@ static void end_refused_requests(struct node *node)
 
 static void note_removed(struct node *node, const char *why)
 {
-    if (node->removed)
+    if (node->modes.removed)
         return;
-    node->removed = true;
+    node->modes.removed = true;
     log_warn("this node was removed from the cluster", "why=\"%s\"", why);
     log_writer_save_row(node, REMOVED_ROW, why);
     end_refused_requests(node);
@@ -338,8 +340,9 @@ static bool announced(struct node *node)
 
 static uint64_t announce_deadline(const struct node *node)
 {
-    return node->leader == 0 || node->stopping || node->stateless ? UINT64_MAX
-                                                                  : node->timers->announce_ms;
+    if (node->leader == 0 || !modes_can_announce(node))
+        return UINT64_MAX;
+    return node->timers->announce_ms;
 }
 
 static void announce(struct node *node)
@@ -370,7 +373,7 @@ enum { CLOCK_CHECK_MS = 60 * 1000 };
 static uint64_t clock_deadline(const struct node *node)
 {
     uint64_t expiry_ms = statemachine_next_expiry(node->sm);
-    if (expiry_ms == 0 || node->role != RAFT_LEADER || node->stopping)
+    if (expiry_ms == 0 || node->role != RAFT_LEADER || !modes_can_begin_own_work(node))
         return UINT64_MAX;
     uint64_t stamp_ms = core_timestamp(node);
     if (stamp_ms < expiry_ms) /* the clock may be set meanwhile */
@@ -410,7 +413,8 @@ void node_greet_if_unknown(struct node *node, raft_id id, const char *raft_addr)
  * removed. */
 static uint64_t find_leader_deadline(const struct node *node)
 {
-    if (node->leader != 0 || node->stopping || configs_is_voter(node, node->config.identity.id))
+    if (node->leader != 0 || !modes_can_begin_own_work(node) ||
+        configs_is_voter(node, node->config.identity.id))
         return UINT64_MAX;
     return node->timers->greet_ms;
 }
@@ -452,7 +456,7 @@ static void tick(struct node *node)
 
 static void stop(struct node *node)
 {
-    if (!node->stopping || node->timers->out_of_time)
+    if (!node->modes.stopping || node->timers->out_of_time)
         return;
     if (node->now_ms >= node->timers->stop_ms) {
         node->timers->out_of_time = true;
@@ -500,8 +504,8 @@ static void fetch(struct node *node)
     if (fetch_begins_install(node))
         node->state->ops->install(node->state, on_installed, node);
     fetch_run(node);
-    if (!node->stateless && statemachine_applied(node->sm) >= node->missed_index)
-        node->snapshot_too_large = false; /* it has caught up from the log after all */
+    if (!node->modes.stateless && statemachine_applied(node->sm) >= node->missed_index)
+        node->modes.snapshot_too_large = false; /* it has caught up from the log after all */
 }
 
 static bool has_requests(const struct node *node)
@@ -517,7 +521,7 @@ static uint64_t tick_deadline(const struct node *node)
 
 static uint64_t stop_deadline(const struct node *node)
 {
-    return node->stopping && !node->timers->out_of_time ? node->timers->stop_ms : UINT64_MAX;
+    return node->modes.stopping && !node->timers->out_of_time ? node->timers->stop_ms : UINT64_MAX;
 }
 
 static uint64_t every_second(const struct node *node)
@@ -693,8 +697,8 @@ static void start_raft(struct node *node, const struct log_boot *log)
         .base_index = log->base,
         .base_term = log->base_term,
         .last_index = log->last,
-        .commit = node->stateless ? log->base : statemachine_applied(node->sm),
-        .stateless = node->stateless,
+        .commit = node->modes.stateless ? log->base : statemachine_applied(node->sm),
+        .stateless = node->modes.stateless,
         .promised_ms = promise_longest_ms(node),
         .runs = log->runs,
         .n_runs = log->n_runs,
@@ -737,7 +741,7 @@ static enum err boot_stores(struct node *node, char *message)
                  "the state is newer (entry %" PRIu64 ") than the log (entry %" PRIu64
                  "): the log directory was lost or replaced",
                  statemachine_applied(node->sm), log.last);
-    } else if (statemachine_applied(node->sm) < log.base && !node->stateless) { /* B53 */
+    } else if (statemachine_applied(node->sm) < log.base && !node->modes.stateless) { /* B53 */
         err = ERR_CORRUPT;
         snprintf(message, STORAGE_MESSAGE_MAX,
                  "the log begins after entry %" PRIu64 ", the state ends at entry %" PRIu64 ": "
@@ -765,7 +769,7 @@ enum err node_new(const struct node_config *config, const struct node_host *host
     node->host = *host;
     node->log = log;
     node->state = state;
-    node->stateless = state->damaged;
+    node->modes.stateless = state->damaged;
     node->snapshots = snapshots;
     node->network = network;
     node->peers = memory_new_array(PEERS_MAX, sizeof *node->peers);
@@ -801,14 +805,14 @@ enum err node_new(const struct node_config *config, const struct node_host *host
 
 void node_stop(struct node *node, uint32_t timeout_ms)
 {
-    node->stopping = true;
+    node->modes.stopping = true;
     node->timers->stop_ms = node_now(node) + timeout_ms;
     node_wake(node);
 }
 
 bool node_stopped(const struct node *node)
 {
-    if (!node->stopping)
+    if (!node->modes.stopping)
         return false;
     if (node_now(node) >= node->timers->stop_ms)
         return true;
@@ -822,7 +826,7 @@ void node_free(struct node *node)
 {
     if (node == NULL)
         return;
-    node->stopping = true;
+    node->modes.stopping = true;
     end_requests(node, UINT64_MAX);
     for (const struct node_task *task = TASKS; task != TASKS + N_TASKS; task++)
         if (task->fini != NULL)

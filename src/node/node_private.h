@@ -17,8 +17,8 @@
 #ifndef NODE_NODE_PRIVATE_H
 #define NODE_NODE_PRIVATE_H
 
-#include "membership/configs.h"
-#include "peers.h"
+#include "mode_flags.h"
+#include "op_list.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/err.h>
@@ -31,6 +31,9 @@
 #include <holdfast/wire.h>
 
 #include <bsd/sys/queue.h> /* TAILQ_FOREACH_SAFE */
+
+struct configs;
+struct peer;
 
 enum { WORK_PER_ITERATION = 8 * WORK_SLICE };
 enum { ITERATION_WAIT_US_MAX = 10 * 1000 }; /* for the pages of one store; then its reads yield */
@@ -58,12 +61,11 @@ struct node {
     raft_index catch_up_index; /* first commit index that a quorum confirmed since startup;
                                 * UINT64_MAX: none yet */
     uint64_t fewer_copies_ms;  /* since when (raft_update); 0: not now */
-    bool bypassed;
-    raft_term pinned_term; /* an operator has chosen this node to lead that term */
-    raft_term boot_term;   /* the term at startup */
-    raft_term led_term;    /* the last term in which this node has timed leases, */
-    uint64_t led_since_ms; /* since when, */
-    raft_index led_index;  /* and its last entry at that time */
+    raft_term pinned_term;     /* an operator has chosen this node to lead that term */
+    raft_term boot_term;       /* the term at startup */
+    raft_term led_term;        /* the last term in which this node has timed leases, */
+    uint64_t led_since_ms;     /* since when, */
+    raft_index led_index;      /* and its last entry at that time */
 
     /* the log's state (log_writer.c) */
     raft_index durable;         /* entries up to here are durable, with no truncation pending */
@@ -71,8 +73,6 @@ struct node {
     uint32_t n_log_writes;      /* unfinished, <= LOG_WRITES_MAX */
 
     /* latency.c */
-    bool disk_stalled;              /* it hangs, or a majority does far better */
-    bool disk_hangs;                /* set before that, so that no leader yields to this node */
     atomic_uint request_timeout_ms; /* node_request_timeout_ms */
 
     uint8_t symptoms, degraded; /* health_probes.c; bits by enum degradation: now; lasting */
@@ -85,19 +85,9 @@ struct node {
     /* reads_submit_admission: this node has applied all that was committed when the op came. */
     void (*on_admission)(struct node *node, struct op *op);
 
-    bool stopping;           /* no new requests; pending ones may finish */
-    bool removed;            /* from the cluster; also no new requests */
-    bool installing;         /* a snapshot: nothing is applied or flushed meanwhile */
-    bool apply_waits;        /* the next committed entry does not fit into the state's file */
-    bool rewriting;          /* the state, to defragment it: no flush or fetch begins meanwhile */
-    bool snapshot_too_large; /* it needs one, and has no space for it */
-    bool stateless;          /* the state is damaged, and `sm` is empty; implies `installing` */
-    bool logs_only;          /* it cannot apply entries, but stores them, because no majority can */
-    bool lost;               /* it has lost acknowledged writes, and will stop */
-    bool abstains;           /* it takes no part in elections (split_guard.h) */
-    bool is_fenced;          /* a newer cluster may have superseded its own (split_guard.h) */
-    bool is_disputed;        /* it has founded a cluster alone, but another lists it (refusals.h) */
-    uint64_t next_request;   /* next request id; unique within this process */
+    struct mode_flags modes;
+    bool apply_waits;      /* the next committed entry does not fit into the state's file */
+    uint64_t next_request; /* next request id; unique within this process */
 
     /* An entry that this program does not know, and its sender (inbox.c); index 0: none. */
     struct {
@@ -186,24 +176,6 @@ static inline uint64_t node_ms_ago(const struct node *node, uint64_t ms)
     return excess(node_now(node), ms);
 }
 
-/* How long a running peer may take to answer, if it needs no disk for that. */
-static inline uint64_t node_answer_ms(const struct node *node)
-{
-    return 2 * raft_network_timeout(node->raft);
-}
-
-/* How long a write of the node's own may take before it is submitted again. */
-static inline uint64_t node_retry_ms(const struct node *node)
-{
-    return max_u64(1000, raft_commit_timeout(node->raft));
-}
-
-/* How long an ordinary election may take. */
-static inline uint64_t node_election_ms(const struct node *node)
-{
-    return 2 * node_retry_ms(node);
-}
-
 /* Another loop iteration is needed (node_run). */
 static inline void node_wake(const struct node *node)
 {
@@ -223,42 +195,6 @@ static inline bool node_spend(struct node *node, uint64_t work)
     if (node->work == 0)
         node_wake(node);
     return node->work > 0;
-}
-
-/* The state store has the entries up to `index`, and no version that a compaction at `revision` has
- * made unreadable. */
-static inline bool node_has_flushed(const struct node *node, raft_index index, uint64_t revision)
-{
-    return statemachine_durable(node->sm) >= index &&
-           statemachine_durable_swept(node->sm) >= revision;
-}
-
-/* Makes that true as soon as possible.  Reads from before `revision` cannot hold the sweep back. */
-static inline void node_demand_flush(struct node *node, raft_index index, uint64_t revision)
-{
-    node->demanded_index = max_u64(node->demanded_index, index);
-    node->demanded_sweep = max_u64(node->demanded_sweep, revision);
-    node_wake(node);
-}
-
-/* A crash loses the applied state that was not flushed, and even entries that were applied before
- * they were durable here.  Only a quorum can say how far this node may have been. */
-static inline bool node_is_catching_up(const struct node *node)
-{
-    return statemachine_applied(node->sm) < node->catch_up_index && !node_is_witness(node);
-}
-
-/* After `restore` or `recover`, until the revision has jumped: no client may see the state. */
-static inline bool node_awaits_jump(const struct node *node)
-{
-    return statemachine_awaits_jump(node->sm) ||
-           statemachine_applied(node->sm) < node->config.identity.recovered_at;
-}
-
-/* The state differs from the others', or may: no client may see it. */
-static inline bool node_is_diverged(const struct node *node)
-{
-    return statemachine_divergence(node->sm) != DIVERGENCE_NONE;
 }
 
 #endif

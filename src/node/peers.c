@@ -102,7 +102,7 @@ void peers_expire(struct node *node, uint64_t now_ms)
  * fenced leader must also fall silent, or its followers would take it for a lasting leader. */
 bool peers_fence_stops(const struct node *node, const struct frame *frame)
 {
-    return node->is_fenced && frame->type != FRAME_REPORT && frame->type != FRAME_REPORT_REPLY;
+    return node->modes.fenced && frame->type != FRAME_REPORT && frame->type != FRAME_REPORT_REPLY;
 }
 
 void peers_send(struct node *node, raft_id to, enum lane lane, bool answer,

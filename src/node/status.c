@@ -12,6 +12,7 @@
 #include "membership/configs.h"
 #include "membership/split_guard.h"
 #include "membership/survivors.h"
+#include "modes.h"
 #include "peers.h"
 #include "replication/log_writer.h"
 #include "requests/history_retention.h"
@@ -20,6 +21,7 @@
 #include "snapshot/defragmenter.h"
 #include "snapshot/snapshot_fetch.h"
 #include "snapshot/snapshot_send.h"
+#include "timeouts.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
@@ -70,7 +72,7 @@ static void witness_status(const struct node *node, struct node_status *out)
     out->witness = node_is_witness(node);
     if (out->witness) /* it neither lags nor takes data */
         out->leader_commit = out->free_bytes = 0;
-    out->bypassed = node->bypassed;
+    out->bypassed = node->modes.bypassed;
     if (node->fewer_copies_ms != 0)
         out->fewer_copies_ms = node_now(node) - node->fewer_copies_ms + 1;
     for (uint32_t i = 0; i < node->n_peers && node->leader == 0 && out->refused_by_mark == 0; i++)
@@ -106,8 +108,8 @@ void node_status(const struct node *node, struct node_status *out)
         .wall_ms = node->host.wall_ms(node->host.arg),
         .clock_ms = statemachine_clock(node->sm),
         .log_write_us = log_writer_us(node),
-        .disk_stalled = node->disk_stalled,
-        .stopping = node->stopping,
+        .disk_stalled = node->modes.disk_stalled,
+        .stopping = node->modes.stopping,
         .unknown_entry = node->unknown.index,
         .defragmenting = defrag_is_running(node),
         .last_backup_ms = statemachine_last_backup_ms(node->sm),

@@ -3,6 +3,8 @@
 #include "tests/paper/raft_fixture.h"
 #include "tests/support/cluster.h"
 
+#include <holdfast/log.h>
+
 static struct cluster *cluster;
 static uint32_t a, b, c; /* a leads at first */
 

@@ -6,6 +6,8 @@
 #include "src/node/replication/term_history.h"
 #include "tests/paper/raft_fixture.h"
 #include "tests/support/cluster.h"
+
+#include <holdfast/log.h>
 #include "tests/support/hostile_peer.h"
 #include "tests/support/memory_faults.h"
 

@@ -1,6 +1,7 @@
 /* test_node_work.c - the most expensive requests of each kind (docs/internals/WORK.md).  Their work
  * is counted in the store, so that a read which the node forgets to charge still shows. */
 #include "src/node/node_private.h"
+#include "src/node/replication/apply_log.h"
 #include "test_statemachine_support.h"
 #include "tests/support/one_node.h"
 

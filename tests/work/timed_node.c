@@ -3,6 +3,7 @@
 
 #include "reference_loop.h"
 #include "src/node/node_private.h"
+#include "src/node/replication/apply_log.h"
 #include "tests/storage/harness.h"
 #include "tests/support/one_node.h"
 

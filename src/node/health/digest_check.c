@@ -16,6 +16,7 @@
 #include "digest_check.h"
 
 #include "../membership/configs.h"
+#include "../modes.h"
 #include "../peers.h"
 
 #include <holdfast/blob.h>

@@ -7,6 +7,7 @@
 #include "../membership/configs.h"
 #include "../membership/roster.h"
 #include "../membership/split_guard.h"
+#include "../modes.h"
 #include "../peers.h"
 #include "../replication/log_writer.h"
 #include "diagnosis.h"
@@ -296,7 +297,7 @@ void probes_run(struct node *node)
     probes->check_ms = now_ms + every_ms;
     /* A node that is being removed may have to be elected, and its timeouts need measurements. */
     bool campaigns = node->role == RAFT_PRECANDIDATE || node->role == RAFT_CANDIDATE;
-    if (self < 0 && !campaigns && !node->stateless && !node_is_witness(node))
+    if (self < 0 && !campaigns && !node->modes.stateless && !node_is_witness(node))
         return;
     bool measures = self >= 0 && !configs_bootstrapping(node) && !node_is_witness(node);
     if (measures) /* the leader needs them to choose a successor */
@@ -319,7 +320,7 @@ void probes_report_changes(struct node *node)
 
 uint64_t probes_deadline(const struct node *node)
 {
-    return node->stopping || node->removed ? UINT64_MAX : node->probes->check_ms;
+    return node_is_exiting(node) ? UINT64_MAX : node->probes->check_ms;
 }
 
 void probes_status(const struct node *node, struct node_status *out)

@@ -166,12 +166,12 @@ static void check_disk(struct node *node, uint64_t now_ms)
         update_peak(node->latency, oldest.age_ms);
     uint64_t limit_ms = tolerated_ms(node, node->latency->peak_write_ms);
     bool stalled = oldest.age_ms >= HUNG_MS || (committed && oldest.age_ms >= limit_ms);
-    if (stalled && !node->disk_stalled)
+    if (stalled && !node->modes.disk_stalled)
         log_warn("the disk is not responding", "oldest_write_ms=%" PRIu64, oldest.age_ms);
-    else if (!stalled && node->disk_stalled)
+    else if (!stalled && node->modes.disk_stalled)
         log_info("the disk is responding again", "");
-    node->disk_stalled = stalled;
-    node->disk_hangs = stalled || oldest.age_ms >= WRITE_MAX_MS;
+    node->modes.disk_stalled = stalled;
+    node->modes.disk_hangs = stalled || oldest.age_ms >= WRITE_MAX_MS;
 }
 
 void latency_run(struct node *node)

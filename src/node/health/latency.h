@@ -7,8 +7,8 @@
 
 void latency_start(struct node *node);
 
-/* Once per loop iteration, before the Raft core's timers are checked.  Sets node->disk_stalled,
- * node->disk_hangs and node->request_timeout_ms. */
+/* Once per loop iteration, before the Raft core's timers are checked.  Sets
+ * node->modes.disk_stalled, node->modes.disk_hangs and node->request_timeout_ms. */
 void latency_run(struct node *node);
 
 /* What a majority's latest log writes took. */

@@ -7,9 +7,11 @@
 #include "leadership.h"
 
 #include "../membership/configs.h"
+#include "../modes.h"
 #include "../peers.h"
 #include "../replication/flush_policy.h"
 #include "../replication/raft_core.h"
+#include "../timeouts.h"
 #include "blocked_links.h"
 #include "health_probes.h"
 #include "member_health.h"
@@ -19,7 +21,6 @@
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
 #include <holdfast/log.h>
-#include <holdfast/statemachine.h>
 
 #include <inttypes.h>
 
@@ -228,12 +229,9 @@ static bool yields_for_links(struct node *node)
     return true;
 }
 
-/* A leader with wrong data steps down without a successor: it would expire the wrong leases. */
 static void check_fitness(struct node *node)
 {
-    bool is_unfit =
-        yields_for_links(node) || statemachine_divergence(node->sm) == DIVERGENCE_CONFIRMED ||
-        (node->disk_stalled && node->role != RAFT_LEADER && !configs_is_sole_voter(node));
+    bool is_unfit = yields_for_links(node) || !modes_is_fit_to_lead(node);
     if (is_unfit != node->leadership->is_unfit)
         core_step(node, &(struct raft_event){ .type = RAFT_DISK, .disk.stalled = is_unfit }, NULL);
     node->leadership->is_unfit = is_unfit;
@@ -243,11 +241,11 @@ void leadership_run(struct node *node)
 {
     health_run(node);
     check_fitness(node);
-    if (node->disk_stalled) /* etcd #13527 */
+    if (node->modes.disk_stalled) /* etcd #13527 */
         leadership_yield(node, (struct yield){ .reason = YIELD_DISK });
     else if (space_is_stalled(node)) /* it cannot even delete, so a full member does better */
         leadership_yield(node, (struct yield){ .reason = YIELD_SPACE });
-    else if (node->rewriting && flush_limit_work(node, 1) == 0) /* its write buffer is full */
+    else if (node->modes.rewriting && flush_limit_work(node, 1) == 0) /* its write buffer is full */
         leadership_yield(node, (struct yield){ .reason = YIELD_DEFRAGMENTING });
     else if (node->degraded & node->symptoms)
         leadership_yield(node, (struct yield){ .reason = YIELD_DEGRADED });

@@ -4,29 +4,31 @@
  * the leader's log held at its start.  A member keeps up if a round takes less than a timeout. */
 #include "member_health.h"
 
+#include "../modes.h"
 #include "../peers.h"
 #include "../replication/raft_core.h"
+#include "../timeouts.h"
 #include "blocked_links.h"
 #include "space.h"
 
 enum health health_own(const struct node *node)
 {
     const struct space_sample *space = space_last_sample(node);
-    if (node->stateless)
+    if (node->modes.stateless)
         return HEALTH_DAMAGED;
-    if (node->disk_hangs)
+    if (node->modes.disk_hangs)
         return HEALTH_HUNG;
-    if (space_is_stalled(node) || node->snapshot_too_large)
+    if (node_is_out_of_space(node))
         return HEALTH_NO_SPACE;
     if (node_is_diverged(node))
         return HEALTH_DIVERGED;
-    if (node->stopping || node->removed)
+    if (node_is_exiting(node))
         return HEALTH_STOPPING;
-    if (node->installing || node->bypassed || node_is_catching_up(node))
+    if (node_is_behind(node))
         return HEALTH_BEHIND;
     if (space->report.free_bytes < space->step_bytes || node->best_health == HEALTH_FULL)
         return HEALTH_FULL;
-    if (node->rewriting)
+    if (node->modes.rewriting)
         return HEALTH_DEFRAGMENTING;
     return node->symptoms != 0 || node->degraded != 0 ? HEALTH_SLOW : node->best_health;
 }

@@ -7,6 +7,7 @@
  */
 #include "probation.h"
 
+#include "../modes.h"
 #include "../peers.h"
 #include "../replication/leader_promise.h"
 #include "../replication/log_writer.h"
@@ -67,7 +68,7 @@ void probation_run(struct node *node)
                         : p->writes_due > 0 ? HEALTH_SLOW
                                             : HEALTH_OK;
     if (node->best_health == HEALTH_SLOW && node->now_ms >= p->test_ms && node->n_log_writes == 0 &&
-        !node->stopping) {
+        modes_can_begin_own_work(node)) {
         p->test_ms = UINT64_MAX;
         promise_save_again(node);
     }

@@ -14,6 +14,7 @@
 #include "repair.h"
 
 #include "../membership/configs.h"
+#include "../modes.h"
 #include "../peers.h"
 #include "../replication/log_writer.h"
 
@@ -70,7 +71,7 @@ static uint32_t load_peers(struct node *node)
             break;
         node->repair->saved_peers += peer_hash(id, rest);
         struct peer *peer = peers_find(node, id);
-        if (!node->stateless || (peer == NULL && (peer = peers_add(node, id, rest)) == NULL))
+        if (!node->modes.stateless || (peer == NULL && (peer = peers_add(node, id, rest)) == NULL))
             continue;
         peers_set_address(node, peer, rest);
         peer->member = true;
@@ -105,7 +106,7 @@ void repair_tick(struct node *node)
     struct repair *repair = node->repair;
     uint64_t hash = 0;
     uint32_t n = 0;
-    if (node->stateless || node_is_witness(node) || configs_bootstrapping(node))
+    if (node->modes.stateless || node_is_witness(node) || configs_bootstrapping(node))
         return;
     for (uint32_t i = 0; i < node->n_peers; i++) {
         const struct peer *peer = &node->peers[i];
@@ -136,7 +137,7 @@ enum err repair_boot(struct node *node, char *message)
     /* After `holdfast recover` the log knows better than the rows. */
     bool alone = load_peers(node) == 0 ||
                  (configs_current(node)->members.n == 1 && configs_is_sole_voter(node));
-    if (!node->stateless || !alone)
+    if (!node->modes.stateless || !alone)
         return OK;
     snprintf(message, STORAGE_MESSAGE_MAX,
              "the state is damaged, and this node knows no other member to repair it from; "
@@ -153,9 +154,9 @@ static void save_progress(struct node *node, uint64_t completed, const char *suf
 
 void repair_start(struct node *node)
 {
-    if (!node->stateless)
+    if (!node->modes.stateless)
         return;
-    node->installing = true;
+    node->modes.installing = true;
     node->auth_enabled = node->repair->saved_auth;
     node->repair->in_progress = true;
     node->repair->is_replacement = node->state->discarded;
@@ -208,7 +209,7 @@ bool repair_is_in_progress(const struct node *node)
 void repair_status(const struct node *node, struct node_status *out)
 {
     out->repairing = node->repair->in_progress;
-    out->stateless = node->stateless;
+    out->stateless = node->modes.stateless;
     out->repairs = node->repair->completed;
     out->repaired = node->repair->completed > node->repair->completed_at_start;
 }

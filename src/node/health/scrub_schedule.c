@@ -3,6 +3,7 @@
  * members take turns. */
 #include "scrub_schedule.h"
 
+#include "../modes.h"
 #include "space.h"
 
 #include <holdfast/arithmetic.h>
@@ -36,7 +37,7 @@ uint64_t scrub_deadline(const struct node *node)
 {
     const struct scrub *scrub = node->scrub;
     if (node->config.scrub_ms == 0 || node->snapshots == NULL || scrub->running ||
-        node->installing || node->stopping)
+        !modes_can_maintain_state(node))
         return UINT64_MAX;
     return scrub->since_ms + min_u64(node->config.scrub_ms, scrub->wait_max_ms);
 }

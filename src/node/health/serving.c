@@ -5,9 +5,9 @@
  * they must be cheap. */
 #include "serving.h"
 
+#include "../modes.h"
 #include "blocked_links.h"
 #include "repair.h"
-#include "space.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/raft.h>
@@ -27,33 +27,27 @@ static bool has_unknown_entry(const struct node *node)
 
 static bool is_removed(const struct node *node)
 {
-    return node->removed;
+    return node->modes.removed;
 }
 
 static bool is_fenced(const struct node *node)
 {
-    return node->is_fenced;
+    return node->modes.fenced;
 }
 
 static bool is_disputed(const struct node *node)
 {
-    return node->is_disputed;
+    return node->modes.disputed;
 }
 
 static bool is_stopping(const struct node *node)
 {
-    return node->stopping;
+    return node->modes.stopping;
 }
 
 static bool has_stalled_disk(const struct node *node)
 {
-    return node->disk_stalled;
-}
-
-/* A node that only lacks space for new data still serves reads and deletes. */
-static bool cannot_store_committed(const struct node *node)
-{
-    return space_is_stalled(node) || node->snapshot_too_large;
+    return node->modes.disk_stalled;
 }
 
 static bool has_no_leader(const struct node *node)
@@ -67,20 +61,13 @@ static bool has_blocked_link(const struct node *node)
                                  blocked_from_majority(node, node->leader));
 }
 
-/* The node has not caught up since its start, or a snapshot is replacing its state, or a witness
- * stands in for it. */
-static bool is_catching_up(const struct node *node)
-{
-    return node_is_catching_up(node) || node->installing || node->bypassed;
-}
-
 /* A linearizable read needs a leader that a majority confirms, an answer from that leader, and the
  * entries that it has committed.  `fresh_ms` advances only while all three work.  So this predicate
  * also detects the faults that have no row of their own, such as a link that works in one
  * direction, or a state that is applied too slowly. */
 static bool is_lagging(const struct node *node)
 {
-    if (node_is_witness(node) || has_no_leader(node) || is_catching_up(node))
+    if (node_is_witness(node) || has_no_leader(node) || node_is_behind(node))
         return false;
     uint64_t read_timeout_ms = max_u64(LAG_MAX_MS, node->request_timeout_ms);
     uint64_t exchange_ms = FRESHNESS_HEARTBEATS * raft_network_timeout(node->raft);
@@ -138,7 +125,7 @@ static const struct serving_rule {
     { .applies = has_stalled_disk,
       .obstacle = { "disk_stalled", "disk stalled", "the disk of this node has stalled", PART_DISK,
                     .etcd_check = "serializable_read" } },
-    { .applies = cannot_store_committed,
+    { .applies = node_is_out_of_space,
       .obstacle = { "no_space", "disk full",
                     "the storage of this node is too full for the writes that are committed",
                     PART_DISK, .etcd_check = "serializable_read", .etcd_alarm = "NOSPACE" } },
@@ -146,7 +133,7 @@ static const struct serving_rule {
       .obstacle = { "link_blocked", "link blocked",
                     "the leader's heartbeats arrive, but not its entries", PART_LEADER,
                     .etcd_check = "linearizable_read", .is_waiting = true } },
-    { .applies = is_catching_up,
+    { .applies = node_is_behind,
       .obstacle = { "catching_up", "state catching up", "this node is catching up", PART_STATE,
                     .etcd_check = "serializable_read", .is_waiting = true } },
     { .applies = is_lagging,

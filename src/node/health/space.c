@@ -8,6 +8,7 @@
  *                                                   |<-------------- free ----------------->| */
 #include "space.h"
 
+#include "../modes.h"
 #include "../replication/log_writer.h"
 #include "../replication/outbox.h"
 
@@ -153,7 +154,8 @@ static void measure_state(struct node *node)
     /* A refused program knows only what it needed so far, so the next attempt gets twice that. */
     uint64_t needed = bound + excess(account.charged, account.durable.charged) +
                       buffer_rewritten_bytes(&open, &sample->state) + 2 * space->state.wanted_bytes;
-    if (!node->installing && plan_allocation(&space->state, state, needed, DISK_RESERVE_BYTES))
+    if (!node->modes.installing &&
+        plan_allocation(&space->state, state, needed, DISK_RESERVE_BYTES))
         node->state->ops->allocate(node->state, space->state.requested_bytes);
 }
 
@@ -199,9 +201,9 @@ const struct space_sample *space_sample_now(struct node *node)
     measure_state(node);
     if (!sample->state.space.blocked)
         space->unblocked_ms = sample->at_ms;
-    if (space_is_stalled(node) || node->snapshot_too_large)
+    if (node_is_out_of_space(node))
         sample->report.free_bytes = 0;
-    if ((space_is_stalled(node) || node->snapshot_too_large) && !node->logs_only)
+    if (node_is_out_of_space(node) && !node->modes.logs_only)
         sample->report.entry_bytes = 0;
     update_alarm(node);
     if (now->charge_limit != last->charge_limit || now->wanted_bytes > last->wanted_bytes ||
@@ -325,7 +327,7 @@ bool space_accepts_entries(struct node *node, const struct record *records,
     for (uint32_t i = 0; i < n; i++)
         if (records[i].kind == RAFT_DATA && records[i].index > node->commit)
             size += bytes[i].size;
-    bool is_willing = node->logs_only || !space_is_stalled(node);
+    bool is_willing = node->modes.logs_only || !space_is_stalled(node);
     return size == 0 || (is_willing && space_take_for_log(node, size));
 }
 
@@ -401,7 +403,7 @@ void space_run(struct node *node)
         can_flush ? space->sample.at_ms > space->unblocked_ms + CHECK_MS : node->apply_waits;
     bool cannot_store = space->is_log_full && node->role == RAFT_FOLLOWER &&
                         node->leader_commit > raft_last_index(node->raft);
-    bool is_stalled = !node->installing && (cannot_apply || cannot_store);
+    bool is_stalled = !node->modes.installing && (cannot_apply || cannot_store);
     if (is_due) {
         space->decay_ms = now_ms + CHECK_MS;
         decay(&space->log, now_ms);

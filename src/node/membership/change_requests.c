@@ -7,6 +7,7 @@
 
 #include "../health/leadership.h"
 #include "../health/member_health.h"
+#include "../modes.h"
 #include "../op_list.h"
 #include "../peers.h"
 #include "configs.h"
@@ -54,7 +55,7 @@ void change_submit(struct node *node, struct op *op)
     op->change.stage = CHANGE_WAITING;
     TAILQ_INSERT_TAIL(&node->changes, op, link);
     node->n_changes++;
-    if (node->stopping || node->removed)
+    if (node_is_exiting(node))
         refuse(node, op, ERR_SHUTTING_DOWN, "");
     else if (node->n_changes > CHANGES_MAX)
         refuse(node, op, ERR_OVERLOADED, "");
@@ -300,7 +301,9 @@ void change_expire(struct node *node, uint64_t now_ms)
         if (op->deadline_ms > now_ms)
             continue;
         bool begun = op->change.stage != CHANGE_WAITING && op->change.stage != CHANGE_ASKING;
-        enum err err = node->stopping ? ERR_SHUTTING_DOWN : begun ? ERR_TIMEOUT : ERR_NO_LEADER;
+        enum err err = node->modes.stopping ? ERR_SHUTTING_DOWN
+                       : begun              ? ERR_TIMEOUT
+                                            : ERR_NO_LEADER;
         finish(node, op, err, begun ? OUTCOME_UNKNOWN : OUTCOME_NOT_APPLIED, "");
     }
 }

@@ -317,7 +317,7 @@ enum err configs_boot(struct node *node, raft_index first, raft_index last, char
     struct config_at base;
     raft_index applied = statemachine_applied(node->sm);
     node->configs = memory_new(sizeof *node->configs);
-    if (node->stateless) { /* the first configuration may be long obsolete */
+    if (node->modes.stateless) { /* the first configuration may be long obsolete */
         memset(&base, 0, sizeof base);
     } else if (!statemachine_configuration(node->sm, &base.configuration, &base.index)) {
         initial_configuration(node, &base.configuration);

@@ -5,6 +5,7 @@
 #include "learner_promotion.h"
 
 #include "../health/member_health.h"
+#include "../modes.h"
 #include "../peers.h"
 #include "../replication/raft_core.h"
 #include "configs.h"
@@ -66,7 +67,8 @@ void promotion_run(struct node *node)
 {
     uint64_t now_ms = node->now_ms;
     static struct plan plan;
-    if (node->role != RAFT_LEADER || now_ms < node->promotion->next_ms || node->stopping)
+    if (node->role != RAFT_LEADER || now_ms < node->promotion->next_ms ||
+        !modes_can_begin_own_work(node))
         return;
     node->promotion->next_ms = now_ms + node->config.heartbeat_ms;
     if (!plan_can_propose(node))
@@ -88,7 +90,7 @@ void promotion_run(struct node *node)
 uint64_t promotion_deadline(const struct node *node)
 {
     const struct configuration *current = configs_current(node);
-    if (node->role != RAFT_LEADER || node->stopping)
+    if (node->role != RAFT_LEADER || !modes_can_begin_own_work(node))
         return UINT64_MAX;
     return configs_voters(current) < current->members.n ? node->promotion->next_ms : UINT64_MAX;
 }

@@ -33,6 +33,7 @@ struct receipts {
     unsigned char key[DIRECTORY_KEY_SIZE];
     bool ready;                   /* the key is durable */
     struct raft_position highest; /* stored at the start, or acknowledged since */
+    bool has_lost_writes;         /* a receipt has proved a loss, and the node is about to stop */
 };
 
 void lost_start(struct node *node)
@@ -173,10 +174,11 @@ void lost_on_acknowledged(struct node *node, raft_id from, const struct frame *f
         return;
     }
     /* A receipt from a term later than this node's also proves a loss. */
-    if (node->lost || term < node->term || (term == node->term && last >= index) ||
-        !node->receipts->ready || frame->request != proof(node, term, index))
+    if (node->receipts->has_lost_writes || term < node->term ||
+        (term == node->term && last >= index) || !node->receipts->ready ||
+        frame->request != proof(node, term, index))
         return;
-    node->lost = true;
+    node->receipts->has_lost_writes = true;
     char text[META_TEXT_MAX];
     snprintf(text, sizeof text,
              "the log ends at entry %" PRIu64 ", but entry %" PRIu64

@@ -1,6 +1,7 @@
 /* refusals.c - decides whether to believe a peer's refusal.  refusals.h has the rules. */
 #include "refusals.h"
 
+#include "../modes.h"
 #include "../peers.h"
 #include "configs.h"
 
@@ -49,7 +50,7 @@ static bool counts_as_voter(const struct node *node, const struct peer *peer)
 {
     const struct configuration *current = configs_current(node);
     int slot = configuration_slot(current, peer->id);
-    return node->stateless ? peer->member : slot >= 0 && current->members.at[slot].voter;
+    return node->modes.stateless ? peer->member : slot >= 0 && current->members.at[slot].voter;
 }
 
 /* A leader that still accepts this node has the newest configuration, and overrides the others. */
@@ -57,7 +58,7 @@ static bool is_refused_by_majority(const struct node *node)
 {
     const struct configuration *current = configs_current(node);
     int self = configuration_slot(current, node->config.identity.id);
-    uint32_t voters = node->stateless || (self >= 0 && current->members.at[self].voter);
+    uint32_t voters = node->modes.stateless || (self >= 0 && current->members.at[self].voter);
     uint32_t refusing = 0;
     for (const struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++) {
         if (!counts_as_voter(node, peer))
@@ -71,11 +72,11 @@ static bool is_refused_by_majority(const struct node *node)
 
 static void dispute(struct node *node, const struct peer *peer, const char *why)
 {
-    if (!node->is_disputed)
+    if (!node->modes.disputed)
         log_error("another cluster lists this node with another data directory; this node keeps "
                   "its data, and serves no clients while that lasts",
                   "raft_addr=%s why=\"%s\" see=\"holdfast doctor\"", peer->raft_addr, why);
-    node->is_disputed = true;
+    node->modes.disputed = true;
     node_wake(node);
 }
 
@@ -110,7 +111,7 @@ enum refusal_outcome refusals_take(struct node *node, raft_id by, const char **w
 void refusals_run(struct node *node)
 {
     bool is_refused = false;
-    if (!node->is_disputed)
+    if (!node->modes.disputed)
         return;
     for (struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++) {
         if (!refuses(node, peer))
@@ -123,6 +124,6 @@ void refusals_run(struct node *node)
     }
     if (is_refused)
         return;
-    node->is_disputed = false;
+    node->modes.disputed = false;
     log_info("no other cluster lists this node any more; it serves clients again", "");
 }

@@ -3,6 +3,7 @@
 
 #include "../peers.h"
 #include "../replication/log_writer.h"
+#include "../timeouts.h"
 #include "configs.h"
 
 #include <holdfast/arithmetic.h>
@@ -47,7 +48,7 @@ static void note_other(struct node *node, const char *raft_addr, bool is_newer)
 const struct other_cluster *split_other_cluster(const struct node *node)
 {
     const struct split *split = node->split;
-    if (node->is_fenced)
+    if (node->modes.fenced)
         return &split->other;
     if (split->other_ms == 0 || node_now(node) >= split->other_ms + REFUSAL_VALID_MS)
         return NULL;
@@ -111,7 +112,7 @@ void split_on_refused(struct node *node, raft_id by, const char *why)
     split->is_logged = true;
     note_other(node, peer->raft_addr, true);
     split->newer_answer_us = node_now_us(node);
-    if (node->is_fenced || theirs.founded_ms == split->drill.founded_ms)
+    if (node->modes.fenced || theirs.founded_ms == split->drill.founded_ms)
         return;
     if (split->superseded_at[0] == '\0')
         split->met_ms = node_now(node);
@@ -146,7 +147,7 @@ static void keep_serving(struct node *node)
 bool split_has_lasting_leader(const struct node *node)
 {
     const struct split *split = node->split;
-    return node->leader != 0 && !node->is_fenced && split->serving_ms != 0 &&
+    return node->leader != 0 && !node->modes.fenced && split->serving_ms != 0 &&
            node_now(node) >= split->serving_ms + node_election_ms(node);
 }
 
@@ -155,7 +156,7 @@ bool split_has_lasting_leader(const struct node *node)
 static void begin_fence(struct node *node)
 {
     struct split *split = node->split;
-    node->is_fenced = node->abstains = true;
+    node->modes.fenced = node->modes.abstains = true;
     split->fenced_ms = node_now(node);
     note_other(node, split->superseded_at, true);
     node->host.fenced(node->host.arg, split->superseded_at);
@@ -164,7 +165,7 @@ static void begin_fence(struct node *node)
 
 static void end_fence(struct node *node, const char *reason)
 {
-    node->is_fenced = false;
+    node->modes.fenced = false;
     node->split->counting_from_ms = node_now(node);
     node->split->serving_ms = 0;
     log_writer_save_row(node, SUPERSEDED_ROW, "");
@@ -205,7 +206,7 @@ static void review_fence(struct node *node)
     if (has_voter_returned(node)) {
         end_fence(node, "a member of its own cluster answers at that address again");
         node->split->superseded_at[0] = '\0';
-        node->abstains = false;
+        node->modes.abstains = false;
     } else if (does_majority_serve(node)) {
         /* The newer cluster may still run, so this node abstains until its leader has lasted. */
         end_fence(node, "a majority of the voters serves without it");
@@ -223,7 +224,7 @@ void split_run(struct node *node)
         log_info("the other cluster no longer answers", "raft_addr=%s", split->other.raft_addr);
         split->is_logged = false;
     }
-    if (node->is_fenced) {
+    if (node->modes.fenced) {
         review_fence(node);
         return;
     }
@@ -241,7 +242,7 @@ void split_run(struct node *node)
         return;
     bool has_lasted =
         split->serving_ms != 0 && (led_ms >= split->serving_ms + election_ms || is_drill(node));
-    node->abstains = !has_lasted;
+    node->modes.abstains = !has_lasted;
     if (is_overdue || (node->role == RAFT_LEADER && !has_lasted)) {
         log_writer_save_row(node, SUPERSEDED_ROW, split->superseded_at);
         begin_fence(node);

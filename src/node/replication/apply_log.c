@@ -3,17 +3,15 @@
 #include "apply_log.h"
 
 #include "../health/space.h"
+#include "../modes.h"
 #include "flush_policy.h"
 #include "log_writer.h"
 
-#include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/histogram.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
-#include <holdfast/raft.h>
-#include <holdfast/statemachine.h>
 
 #include <inttypes.h>
 
@@ -103,7 +101,7 @@ bool apply_run(struct node *node, apply_fn *fn)
 {
     struct applying *applying = node->applying;
     raft_index applied = statemachine_applied(node->sm), readable = statemachine_readable(node->sm);
-    if (applied >= node->commit || node->installing)
+    if (applied >= node->commit || !modes_can_apply(node))
         return false;
     if (!applying->is_behind && !statemachine_is_applying(node->sm))
         node->committed_us = node_now_us(node);
@@ -139,7 +137,7 @@ static bool prefetch_one(void *arg, raft_index index, struct slice bytes)
 
 void apply_prefetch(struct node *node)
 {
-    if (!node->state->exceeds_memory || node->installing)
+    if (!node->state->exceeds_memory || !modes_can_apply(node))
         return;
     raft_index next = max_u64(node->applying->prefetched, statemachine_applied(node->sm)) + 1;
     if (next >= raft_first_index(node->raft) && next <= raft_last_index(node->raft) &&
@@ -177,13 +175,12 @@ static uint64_t idle_deadline(const struct node *node)
 uint64_t apply_deadline(const struct node *node)
 {
     const struct applying *applying = node->applying;
-    if (applying->job != NULL || node->installing || node->rewriting ||
-        !statemachine_unsaved(node->sm))
+    if (applying->job != NULL || !modes_can_flush(node) || !statemachine_unsaved(node->sm))
         return UINT64_MAX; /* nothing to flush, or it waits for the log's writer, which wakes the
                               node */
     /* Without the first flush a node that joined does not know its cluster after a restart. */
     bool first = statemachine_durable(node->sm) == 0;
-    if (first || node->stopping || flush_is_due(node) || statemachine_urgent(node->sm) ||
+    if (first || node->modes.stopping || flush_is_due(node) || statemachine_urgent(node->sm) ||
         is_flush_demanded(node) || space_wants_flush(node) ||
         applying->replay_bytes >= REPLAY_BYTES_MAX ||
         statemachine_applied(node->sm) - statemachine_durable(node->sm) >= REPLAY_ENTRIES_MAX)
@@ -206,8 +203,7 @@ void apply_flush(struct node *node)
         applying->replay_bytes = 0;
     }
     bool ahead = applying->job_applied > node->durable;
-    if (applying->job == NULL || applying->submitted || ahead || node->installing ||
-        node->rewriting)
+    if (applying->job == NULL || applying->submitted || ahead || !modes_can_flush(node))
         return;
     applying->submitted = true;
     applying->submitted_us = node_now_us(node);

@@ -5,6 +5,9 @@
 
 #include "../node_private.h"
 
+#include <holdfast/arithmetic.h>
+#include <holdfast/raft.h>
+#include <holdfast/statemachine.h>
 #include <holdfast/storage.h>
 #include <holdfast/wire.h>
 
@@ -20,5 +23,21 @@ void apply_flush(struct node *node); /* if it is time */
 void apply_flushed(struct node *node, struct state_job *job);
 bool apply_is_flushing(const struct node *node);
 uint64_t apply_deadline(const struct node *node);
+
+/* The state store has the entries up to `index`, and no version that a compaction at `revision` has
+ * made unreadable. */
+static inline bool node_has_flushed(const struct node *node, raft_index index, uint64_t revision)
+{
+    return statemachine_durable(node->sm) >= index &&
+           statemachine_durable_swept(node->sm) >= revision;
+}
+
+/* Makes that true as soon as possible.  Reads from before `revision` cannot hold the sweep back. */
+static inline void node_demand_flush(struct node *node, raft_index index, uint64_t revision)
+{
+    node->demanded_index = max_u64(node->demanded_index, index);
+    node->demanded_sweep = max_u64(node->demanded_sweep, revision);
+    node_wake(node);
+}
 
 #endif

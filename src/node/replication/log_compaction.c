@@ -7,6 +7,7 @@
 #include "log_compaction.h"
 
 #include "../health/space.h"
+#include "../modes.h"
 #include "../snapshot/snapshot_send.h"
 #include "log_writer.h"
 #include "raft_core.h"
@@ -114,7 +115,7 @@ bool compact_through(struct node *node, raft_index last)
 void compact_run(struct node *node)
 {
     struct compaction *c = node->compaction;
-    if (node->installing)
+    if (!modes_can_compact_log(node))
         return;
     move_goal(node);
     if (c->base >= c->goal || log_writer_is_dropping(node))

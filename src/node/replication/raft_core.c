@@ -4,6 +4,7 @@
 #include "raft_core.h"
 
 #include "../membership/configs.h"
+#include "../modes.h"
 #include "../peers.h"
 #include "follower_pacing.h"
 #include "log_writer.h"
@@ -246,7 +247,7 @@ static void log_role(struct node *node, enum raft_role role_before, raft_id lead
 
 static void note_copies(struct node *node, const struct raft_update *u)
 {
-    node->bypassed = u->bypassed;
+    node->modes.bypassed = u->bypassed;
     if (u->fewer_copies == (node->fewer_copies_ms != 0))
         return;
     node->fewer_copies_ms = u->fewer_copies ? node_now(node) : 0;
@@ -284,7 +285,7 @@ enum raft_status core_step(struct node *node, struct raft_event *event, const st
     raft_id leader = node->leader;
     raft_term term = node->term;
     ASSERT(!core->stepping);
-    if (node->abstains && is_part_of_election(event))
+    if (!modes_can_vote(node) && is_part_of_election(event))
         return RAFT_INVALID;
     core->stepping = true;
     event->now = node_now(node);

@@ -7,7 +7,9 @@
 
 #include "../health/charge_limit.h"
 #include "../health/space.h"
+#include "../modes.h"
 #include "../replication/flush_policy.h"
+#include "../timeouts.h"
 #include "writes.h"
 
 #include <holdfast/arithmetic.h>
@@ -249,7 +251,7 @@ static void sweep(struct node *node)
 void retention_run(struct node *node)
 {
     uint64_t now_ms = node->now_ms;
-    if (node->installing || node->stopping)
+    if (!modes_can_maintain_state(node))
         return;
     expire_holds(node->retention, now_ms);
     if (node->role == RAFT_LEADER && now_ms >= node->retention->check_ms &&

@@ -151,8 +151,8 @@ void info_submit(struct node *node, struct op *op)
         node_complete(node, op, OK);
         return;
     }
-    if (node->leader == 0 || node->leader == node->config.identity.id || node->stopping) {
-        node_complete(node, op, node->stopping ? ERR_SHUTTING_DOWN : ERR_NO_LEADER);
+    if (node->leader == 0 || node->leader == node->config.identity.id || node->modes.stopping) {
+        node_complete(node, op, node->modes.stopping ? ERR_SHUTTING_DOWN : ERR_NO_LEADER);
         return;
     }
     uint64_t timeout_ms = max_u64(TIMEOUT_MS, raft_network_timeout(node->raft));
@@ -218,5 +218,5 @@ void info_expire(struct node *node, uint64_t now_ms)
     struct op_list over;
     op_list_expire(&node->infos, now_ms, false, &over);
     for (struct op *op; (op = op_list_pop(&over)) != NULL;)
-        node_complete(node, op, node->stopping ? ERR_SHUTTING_DOWN : ERR_NO_LEADER);
+        node_complete(node, op, node->modes.stopping ? ERR_SHUTTING_DOWN : ERR_NO_LEADER);
 }

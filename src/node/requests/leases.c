@@ -17,6 +17,8 @@
 #include "leases.h"
 
 #include "../membership/configs.h"
+#include "../modes.h"
+#include "../timeouts.h"
 #include "reads.h"
 #include "writes.h"
 
@@ -68,7 +70,7 @@ static uint64_t lease_clock_deadline(const struct node *node)
 {
     const struct lease_clock *clock = node->lease_clock;
     uint64_t span_ms = statemachine_silent_ttl_ms(node->sm, node->term);
-    if (!is_running(node) || node->stopping || span_ms == UINT64_MAX)
+    if (!is_running(node) || !modes_can_begin_own_work(node) || span_ms == UINT64_MAX)
         return UINT64_MAX;
     if (clock->has_inherited) /* they lose an interval at each election, however many follow */
         span_ms = min_u64(span_ms, clock->counted_ms - node->led_since_ms);
@@ -308,8 +310,8 @@ void leases_run(struct node *node)
     uint64_t now_ms = node->now_ms;
     struct lease *lease = statemachine_first_due(node->sm);
     bool suspended = is_suspended(node, now_ms);
-    if (node->role != RAFT_LEADER || node->stopping || statemachine_is_importing(node->sm) ||
-        !lease_clock_run(node) || suspended)
+    if (node->role != RAFT_LEADER || !modes_can_begin_own_work(node) ||
+        statemachine_is_importing(node->sm) || !lease_clock_run(node) || suspended)
         return;
     for (; lease != NULL && visit_ms(node, lease) <= now_ms;
          lease = statemachine_first_due(node->sm)) {
@@ -326,7 +328,7 @@ void leases_run(struct node *node)
 uint64_t leases_deadline(const struct node *node)
 {
     const struct lease *first = statemachine_first_due(node->sm);
-    if (first == NULL || node->role != RAFT_LEADER || node->stopping ||
+    if (first == NULL || node->role != RAFT_LEADER || !modes_can_begin_own_work(node) ||
         statemachine_applied_term(node->sm) != node->term || statemachine_is_importing(node->sm))
         return UINT64_MAX;
     return min_u64(max_u64(visit_ms(node, first), node->expiry->resume_ms),

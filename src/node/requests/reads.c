@@ -5,9 +5,12 @@
 
 #include "../health/serving.h"
 #include "../health/space.h"
+#include "../modes.h"
 #include "../op_list.h"
 #include "../peers.h"
+#include "../replication/apply_log.h"
 #include "../replication/raft_core.h"
+#include "../timeouts.h"
 #include "access.h"
 #include "fair_queue.h"
 #include "queries.h"
@@ -459,7 +462,7 @@ static void expire(struct node *node, struct op_list *list, uint64_t now_ms, enu
     for (struct op *op; (op = op_list_pop(&over)) != NULL;) {
         bool cancelled = atomic_load_explicit(&op->cancelled, memory_order_relaxed);
         node->reads->n_behind -= list == &node->reads->behind;
-        done(node, op, cancelled && !node->stopping ? ERR_OVERLOADED : err, 0);
+        done(node, op, cancelled && !node->modes.stopping ? ERR_OVERLOADED : err, 0);
     }
 }
 
@@ -500,8 +503,8 @@ static void serve_available(struct node *node, struct op_list *list)
 void reads_expire(struct node *node, uint64_t now_ms)
 {
     struct reads *r = node->reads;
-    enum err waiting = node->stopping ? ERR_SHUTTING_DOWN : ERR_TIMEOUT;
-    enum err asking = node->leader == 0 && !node->stopping ? ERR_NO_LEADER : waiting;
+    enum err waiting = node->modes.stopping ? ERR_SHUTTING_DOWN : ERR_TIMEOUT;
+    enum err asking = node->leader == 0 && !node->modes.stopping ? ERR_NO_LEADER : waiting;
     if (asking == ERR_NO_LEADER && now_ms != UINT64_MAX && !node_is_catching_up(node)) {
         serve_available(node, &r->asking);
         serve_available(node, &r->applying);

@@ -9,6 +9,7 @@
 
 #include "../health/serving.h"
 #include "../op_list.h"
+#include "../timeouts.h"
 #include "access.h"
 #include "history_retention.h"
 #include "range_index.h"
@@ -313,7 +314,7 @@ static void check_watch(struct node *node, struct op *op, uint64_t now_ms, bool 
         reauthorize || op->credential.kind == CREDENTIAL_ROOT ? access_check(node, op) : OK;
     if (err != OK)
         expire(node, op, err);
-    else if (node->stopping || now_ms == UINT64_MAX)
+    else if (node->modes.stopping || now_ms == UINT64_MAX)
         expire(node, op, ERR_SHUTTING_DOWN);
     else if (op->watch.cursor->needs_leader && op->watch.topic != NULL && !has_changes(op) &&
              now_ms >= node->watches->cut_off_ms)
@@ -328,7 +329,7 @@ void watches_scan(struct node *node, uint64_t now_ms)
     uint64_t version = statemachine_auth_version(node->sm);
     bool reauthorize = version != all->auth_version;
     struct op *op, *next;
-    if (now_ms < all->scan_ms && !reauthorize && !node->stopping)
+    if (now_ms < all->scan_ms && !reauthorize && !node->modes.stopping)
         return;
     /* After a gap between scans, it is not known since when there is no leader. */
     uint64_t patience_ms = CUT_OFF_RETRIES * node_retry_ms(node);

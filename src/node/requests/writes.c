@@ -11,12 +11,14 @@
 #include "../health/serving.h"
 #include "../health/space.h"
 #include "../membership/configs.h"
+#include "../modes.h"
 #include "../op_list.h"
 #include "../peers.h"
 #include "../replication/flush_policy.h"
 #include "../replication/log_writer.h"
 #include "../replication/outbox.h"
 #include "../replication/raft_core.h"
+#include "../timeouts.h"
 #include "access.h"
 #include "batching.h"
 #include "fair_queue.h"
@@ -95,7 +97,7 @@ static void done(struct node *node, struct op *op, enum err err, enum outcome ou
     /* Only the idempotency table knows what became of the earlier copy. */
     if (op->write.resent && (op->write.result == NULL || err == ERR_UNAUTHENTICATED)) {
         op->write.result = NULL;
-        err = node->stopping ? ERR_SHUTTING_DOWN : ERR_TIMEOUT;
+        err = node->modes.stopping ? ERR_SHUTTING_DOWN : ERR_TIMEOUT;
         outcome = OUTCOME_UNKNOWN;
     }
     node->stats.proposals_failed +=
@@ -453,7 +455,7 @@ static void run_as_leader(struct node *node)
     while (!TAILQ_EMPTY(waiting) && node_spend(node, WORK_ADMISSION))
         admit(node, op_list_pop(waiting), false);
     admit_as_space_allows(node);
-    if (node->stopping) {
+    if (node->modes.stopping) {
         refuse_queue(node, NO_SPACE, ERR_SHUTTING_DOWN); /* it logs no more charge limits */
         refuse_expensive(node, ERR_SHUTTING_DOWN);       /* they would delay the transfer */
     } else {
@@ -685,7 +687,7 @@ static void expire(struct node *node, struct op_list *list, uint64_t now_ms, enu
 {
     struct op_list over;
     enum err err = ERR_TIMEOUT;
-    if (node->stopping)
+    if (node->modes.stopping)
         err = ERR_SHUTTING_DOWN;
     else if (outcome == OUTCOME_NOT_APPLIED && node->leader == 0)
         err = ERR_NO_LEADER;

@@ -44,7 +44,7 @@ enum phase {
     FLUSHING,
     DROPPING,
     REWRITING_LOG,
-    PAUSING, /* from here on node->rewriting; waits for the flush that is under way */
+    PAUSING, /* from here on node->modes.rewriting; waits for the flush that is under way */
     REWRITING_STATE,
     SAVING,
     INSTALLING,
@@ -110,7 +110,7 @@ static void finish(struct node *node, enum err err, const char *why)
     else if (err != ERR_SHUTTING_DOWN)
         log_warn("the defragmentation failed", "why=\"%s\"", why != NULL ? why : err_text(err));
     defrag->phase = IDLE;
-    node->rewriting = false;
+    node->modes.rewriting = false;
     node_wake(node);
     complete(node, &defrag->running, err, why);
 }
@@ -158,8 +158,8 @@ static void serve_waiting(struct node *node)
     struct op_list cancelled;
     op_list_expire(&defrag->waiting, 0, true, &cancelled);
     complete(node, &cancelled, ERR_OVERLOADED, NULL);
-    if (node->stopping || node->log->ops->rewrite == NULL || node->snapshots == NULL)
-        complete(node, &defrag->waiting, node->stopping ? ERR_SHUTTING_DOWN : OK, NULL);
+    if (node->modes.stopping || node->log->ops->rewrite == NULL || node->snapshots == NULL)
+        complete(node, &defrag->waiting, node->modes.stopping ? ERR_SHUTTING_DOWN : OK, NULL);
     if (TAILQ_EMPTY(&defrag->waiting) || defrag->phase != IDLE || !fetch_is_idle(node))
         return;
     TAILQ_CONCAT(&defrag->running, &defrag->waiting, link);
@@ -187,7 +187,7 @@ static void on_log_rewritten(void *arg, enum err err, enum shortage shortage)
     }
     node->defrag->phase = PAUSING;
     node->defrag->progress_ms = node_now(node);
-    node->rewriting = true;
+    node->modes.rewriting = true;
 }
 
 static void drop_entries(struct node *node, uint64_t now_ms)
@@ -248,7 +248,7 @@ static bool gives_up(struct node *node, uint64_t now_ms)
     defrag->writes = writes;
     if (!fetch_is_idle(node)) /* the fetch replaces the state; start again after it */
         TAILQ_CONCAT(&defrag->waiting, &defrag->running, link);
-    if (node->stopping || TAILQ_EMPTY(&defrag->running))
+    if (node->modes.stopping || TAILQ_EMPTY(&defrag->running))
         finish(node, ERR_SHUTTING_DOWN, NULL);
     else if (now_ms >= defrag->progress_ms + STALL_MS && space_is_stalled(node))
         fail_to_flush(node);

@@ -8,8 +8,8 @@
  * The order of the installation makes a crash harmless: the core agrees; one write of the log
  * erases what the snapshot covers and says that it is to be installed; when that is durable the
  * state store swaps; then the state machine is reopened.  From the first of these on nothing is
- * applied or flushed (node->installing): what would be applied next is inside the snapshot.  The
- * old state is read until the swap.  Data that the snapshot may lack is set aside.
+ * applied or flushed (node->modes.installing): what would be applied next is inside the snapshot.
+ * The old state is read until the swap.  Data that the snapshot may lack is set aside.
  *
  * A stateless node (health/repair.c) follows no leader.  It asks its peers in turn.
  *
@@ -21,6 +21,7 @@
 #include "../health/member_health.h"
 #include "../health/space.h"
 #include "../membership/configs.h"
+#include "../modes.h"
 #include "../peers.h"
 #include "../replication/raft_core.h"
 #include "../replication/term_history.h"
@@ -117,14 +118,13 @@ static bool is_needed_for_majority(const struct node *node)
 
 static void check_need(struct node *node)
 {
-    bool is_full = space_is_stalled(node) || node->snapshot_too_large;
-    bool is_needed = is_full && is_needed_for_majority(node);
-    if (is_needed && !node->logs_only)
+    bool is_needed = node_is_out_of_space(node) && is_needed_for_majority(node);
+    if (is_needed && !node->modes.logs_only)
         log_warn("this node is full, and the others are no majority: even deletes may fail",
                  "advice=\"give it more space, or start the members that are down\"");
-    else if (!is_needed && node->logs_only)
+    else if (!is_needed && node->modes.logs_only)
         log_info("the majority no longer depends on a full node", "");
-    node->logs_only = is_needed;
+    node->modes.logs_only = is_needed;
 }
 
 /* ---- aborting and restarting */
@@ -155,14 +155,14 @@ static void back_off(struct node *node)
 
 static raft_id choose_sender(const struct node *node)
 {
-    return node->stateless ? node->peers[node->fetch->source_index % node->n_peers].id
-                           : node->leader;
+    return node->modes.stateless ? node->peers[node->fetch->source_index % node->n_peers].id
+                                 : node->leader;
 }
 
 /* Only a snapshot after this index is of use. */
 static raft_index useless_up_to(const struct node *node)
 {
-    if (node->stateless)
+    if (node->modes.stateless)
         return excess(raft_first_index(node->raft), 2);
     return space_is_stalled(node) ? raft_last_index(node->raft) : statemachine_applied(node->sm);
 }
@@ -203,7 +203,8 @@ void fetch_wanted(struct node *node)
     if (node_is_diverged(node) && configs_copies(configs_current(node)) == 2)
         return; /* no majority shows that this state is the wrong one */
     fetch->wanted_ms = now;
-    if (fetch->phase != IDLE || fetch->job_in_flight || now < fetch->next_ms || node->rewriting)
+    if (fetch->phase != IDLE || fetch->job_in_flight || now < fetch->next_ms ||
+        !modes_can_begin_fetch(node))
         return;
     fetch->from = node->leader;
     fetch->begun_ms = now;
@@ -283,7 +284,7 @@ static void request_chunks(struct node *node)
 /* The sender's state is durable, and holds every entry that this node has acknowledged. */
 static bool is_state_dispensable(const struct node *node)
 {
-    return !node->stateless && !node->fetch->sets_state_aside &&
+    return !node->modes.stateless && !node->fetch->sets_state_aside &&
            node->fetch->info.index > raft_last_index(node->raft);
 }
 
@@ -305,7 +306,7 @@ void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *fr
     }
     struct slice bytes = frame->snapshot_open_reply.configuration;
     if (frame->snapshot_open_reply.info.index <= useless_up_to(node) ||
-        (node->stateless && bytes.size == 0) ||
+        (node->modes.stateless && bytes.size == 0) ||
         (bytes.size > 0 && configuration_decode(bytes, &fetch->configuration) != OK)) {
         back_off(node);
         return;
@@ -463,7 +464,7 @@ static void offer_to_core(struct node *node)
         fetch->ticket = core_last_ticket(node);
         fetch->phase = SAVING;
         fetch->asked_ms = node_now(node);
-        node->installing = true;
+        node->modes.installing = true;
         return;
     }
     log_info("a fetched snapshot is no longer needed", "index=%" PRIu64, fetch->info.index);
@@ -475,7 +476,7 @@ static void offer_to_core(struct node *node)
 static void drop_if_outdated(struct node *node)
 {
     const struct fetch *fetch = node->fetch;
-    if (fetch_is_idle(node) && !node->stateless && fetch->info.index <= node->commit)
+    if (fetch_is_idle(node) && !node->modes.stateless && fetch->info.index <= node->commit)
         submit(node, (struct snapshot_job){ .type = SNAPSHOT_ABORT });
 }
 
@@ -510,7 +511,7 @@ static void send_keepalive(struct node *node, uint64_t now)
 static bool is_obsolete(const struct node *node, uint64_t now)
 {
     const struct fetch *fetch = node->fetch;
-    if (node->stateless)
+    if (node->modes.stateless)
         return false;
     return node->role == RAFT_LEADER ||
            (fetch->phase == READING && fetch->info.index <= node->commit) ||
@@ -527,17 +528,17 @@ static uint64_t progress_timeout_ms(const struct node *node)
 static uint64_t next_attempt_ms(const struct node *node)
 {
     const struct fetch *fetch = node->fetch;
-    bool idle = fetch->phase == IDLE && !fetch->job_in_flight && !node->stopping;
-    return node->stateless && idle ? fetch->next_ms : UINT64_MAX;
+    bool idle = fetch->phase == IDLE && !fetch->job_in_flight && modes_can_begin_own_work(node);
+    return node->modes.stateless && idle ? fetch->next_ms : UINT64_MAX;
 }
 
 void fetch_run(struct node *node)
 {
     struct fetch *fetch = node->fetch;
     uint64_t now = node_now(node);
-    node->snapshot_too_large =
+    node->modes.snapshot_too_large =
         fetch->lacks_space &&
-        (node->stateless || now < fetch->wanted_ms + timeouts(node, UNWANTED_TIMEOUTS));
+        (node->modes.stateless || now < fetch->wanted_ms + timeouts(node, UNWANTED_TIMEOUTS));
     check_need(node);
     if (now >= next_attempt_ms(node)) {
         fetch->begun_ms = now;
@@ -547,7 +548,7 @@ void fetch_run(struct node *node)
         send_keepalive(node, now);
         return;
     }
-    if ((fetch->phase != OPENING && fetch->phase != READING) || node->stopping)
+    if ((fetch->phase != OPENING && fetch->phase != READING) || node->modes.stopping)
         return;
     /* Part of a chunk, or of what was queued before it, is progress too. */
     if (fetch->phase == READING && peers_link_status(node, fetch->from).receiving) {
@@ -574,7 +575,7 @@ uint64_t fetch_deadline(const struct node *node)
 {
     const struct fetch *fetch = node->fetch;
     uint64_t late = timeouts(node, RETRY_TIMEOUTS);
-    if (fetch->phase == IDLE || node->stopping)
+    if (fetch->phase == IDLE || node->modes.stopping)
         return next_attempt_ms(node);
     if (fetch->phase != READING)
         return fetch->asked_ms + late;
@@ -616,7 +617,7 @@ void fetch_installed(struct node *node)
              "from=%016" PRIx64 " index=%" PRIu64 " bytes=%" PRIu64 " ms=%" PRIu64
              " revision=%" PRIu64,
              fetch->from, fetch->info.index, fetch->info.size, ms, statemachine_revision(node->sm));
-    node->installing = node->stateless = false;
+    node->modes.installing = node->modes.stateless = false;
     fetch->backoff_ms = fetch->next_ms = 0;
     reset(node);
 }
@@ -625,9 +626,9 @@ void fetch_status(const struct node *node, struct node_status *out)
 {
     const struct fetch *fetch = node->fetch;
     out->fetching = fetch->phase != IDLE;
-    out->snapshot_too_large = node->snapshot_too_large;
+    out->snapshot_too_large = node->modes.snapshot_too_large;
     out->largest_snapshot_bytes = space_last_sample(node)->state.space.snapshot_bytes;
-    if (node->snapshot_too_large)
+    if (node->modes.snapshot_too_large)
         out->shortage = fetch->shortage;
     if (fetch->phase < READING)
         return;

@@ -10,7 +10,9 @@
 #include "../health/serving.h"
 #include "../health/space.h"
 #include "../membership/configs.h"
+#include "../modes.h"
 #include "../peers.h"
+#include "../replication/apply_log.h"
 #include "../replication/raft_core.h"
 #include "../replication/term_history.h"
 #include "snapshot_space.h"
@@ -358,7 +360,8 @@ static bool choose_snapshot(struct node *node, struct receiver *receiver)
         sender_drop_unused(node); /* frees a slot for the next request */
         const struct peer *peer = peers_find(node, receiver->follower);
         bool paused = peer != NULL && node_now(node) < peer->next_snapshot_ms;
-        if (slot == NULL || paused || !is_flushed_for(node, receiver) || node->installing ||
+        if (slot == NULL || paused || !is_flushed_for(node, receiver) ||
+            !modes_can_create_snapshot(node) ||
             !fits(receiver, space_last_sample(node)->state.used_bytes))
             return false;
         create_snapshot(node, slot, receiver->follower);
@@ -534,7 +537,7 @@ void sender_submit_backup(struct node *node, struct op *op)
             end_backup(node, receiver, ERR_SHUTTING_DOWN);
         node_complete(node, op, OK);
     } else if (receiver == NULL || chunk == NULL) {
-        node_complete(node, op, node->stopping ? ERR_SHUTTING_DOWN : ERR_OVERLOADED);
+        node_complete(node, op, node->modes.stopping ? ERR_SHUTTING_DOWN : ERR_OVERLOADED);
     } else {
         ASSERT(receiver->op == NULL);
         receiver->op = op;

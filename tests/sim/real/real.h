@@ -12,6 +12,7 @@
 #define SIM_REAL_REAL_H
 
 #include "src/node/membership/configs.h"
+#include "src/node/modes.h"
 #include "src/node/replication/log_writer.h"
 #include "src/node/snapshot/snapshot_fetch.h"
 #include "src/storage/memory/memory_disk.h"

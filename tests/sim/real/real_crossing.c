@@ -85,7 +85,7 @@ static void step(void)
     const struct node *first = w->node[0].node;
     if (first != NULL && raft_transfer_target(first->raft) != 0)
         the.targets |= BIT(real_slot(w, raft_transfer_target(first->raft)));
-    if (first != NULL && first->stopping && node_stopped(first))
+    if (first != NULL && first->modes.stopping && node_stopped(first))
         real_crash(w, 0, 0, 0);
 }
 
@@ -270,7 +270,7 @@ static void stop(uint32_t i)
 /* A memory disk has no file to rewrite, so this only suspends the flushes. */
 static void defragment(uint32_t i)
 {
-    w->node[i].node->rewriting = true;
+    w->node[i].node->modes.rewriting = true;
     w->node[i].node->config.cache_bytes = 2000;
 }
 
@@ -305,7 +305,7 @@ static void recover(uint32_t i)
     m->wall_skew_ms = 0;
     m->disk->free_bytes = the.free_bytes;
     if (m->node != NULL) {
-        m->node->rewriting = false;
+        m->node->modes.rewriting = false;
         m->node->config.cache_bytes = w->options.cache_bytes;
     }
     real_restart(w, i);

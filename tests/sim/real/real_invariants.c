@@ -364,7 +364,7 @@ void real_check_frame(struct real_world *w, uint32_t from, uint32_t to, const st
          from + 1);
     if (sim_trace_file != NULL)
         trace_frame(w, from, to, &decoded);
-    bool is_fenced = w->node[from].node != NULL && w->node[from].node->is_fenced;
+    bool is_fenced = w->node[from].node != NULL && w->node[from].node->modes.fenced;
     MUST(!is_fenced || decoded.type == FRAME_REPORT || decoded.type == FRAME_REPORT_REPLY,
          "I28: n%u is fenced, and sends more than reports", from + 1);
     if (real_is_witness(w, to))

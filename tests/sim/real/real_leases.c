@@ -84,7 +84,7 @@ void real_leases_turn(struct real_world *w, const struct real_node *m)
     raft_index applied = statemachine_applied(node->sm);
     for (raft_index i = raft_last_index(node->raft);
          node->role == RAFT_LEADER && i > w->committed && i < REAL_LOG_MAX && proposals[i].term < node->term; i--)
-        proposals[i] = (struct proposal){ node->term, applied >= node->commit && !node->stopping ? w->now_us : 0 };
+        proposals[i] = (struct proposal){ node->term, applied >= node->commit && !node->modes.stopping ? w->now_us : 0 };
     /* An expiry that follows a touch fails, so only the state tells. */
     if (leases[TOUCHED].granted && leases[TOUCHED].ended_us == 0 && !m->corrupted && applied >= leases[TOUCHED].index &&
         statemachine_lease(node->sm, leases[TOUCHED].id) == NULL)

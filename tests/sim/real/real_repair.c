@@ -40,9 +40,9 @@ bool real_repair_restarts(struct real_world *w, uint32_t i)
 void real_check_repair(struct real_world *w, struct real_node *m)
 {
     struct node_status status;
-    if (m->repairable && !m->node->stateless)
+    if (m->repairable && !m->node->modes.stateless)
         m->members = configs_current(m->node)->members;
-    MUST(!m->node->stateless || !m->node->snapshot_too_large || m->node->leader == 0,
+    MUST(!m->node->modes.stateless || !m->node->modes.snapshot_too_large || m->node->leader == 0,
          "n%u follows a leader without a state", m->self + 1);
     if (!m->must_check)
         return;

@@ -383,7 +383,7 @@ static void on_timer(struct real_world *w, const struct sim_event *event)
 static void disk_done(struct real_world *w, uint32_t i, uint32_t queue)
 {
     real_disk_done(w, i, queue);
-    bool step = queue == 2 || (real_is_up(w, i) && w->node[i].node->installing);
+    bool step = queue == 2 || (real_is_up(w, i) && w->node[i].node->modes.installing);
     if (step && !w->healed)
         real_snapshot_fault(w, crash);
     if (queue == 1 && !w->healed && real_store_wants_crash(w, i))

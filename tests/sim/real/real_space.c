@@ -288,7 +288,7 @@ void real_space_turn(struct real_world *w, uint32_t i)
         all.stalled_us = w->now_us;
         w->coverage[REAL_SPACE_STALLS] += all.stalled[i];
     }
-    if (m->node->installing) {
+    if (m->node->modes.installing) {
         real_space_started(i);
         return;
     }

@@ -3,6 +3,7 @@
  *
  * The second cluster is one real node, outside the world's oracle, which knows only one history. */
 #include "src/node/peers.h"
+#include "src/node/timeouts.h"
 #include "src/storage/value_checksum.h"
 #include "tests/sim/real/real.h"
 #include "tests/support/memory_faults.h"
@@ -293,7 +294,7 @@ static void play_sudden(struct real_world *w, uint64_t stop_us)
 
 static bool is_fenced(const struct real_world *w, uint32_t i)
 {
-    return real_is_up(w, i) && w->node[i].node->is_fenced;
+    return real_is_up(w, i) && w->node[i].node->modes.fenced;
 }
 
 /* The second cluster is down.  The fences must outlast that, and a restart.  Then either the

@@ -163,7 +163,7 @@ void real_store_started(struct real_world *w, uint32_t i)
 void real_store_force_sweep(struct real_world *w, uint32_t i)
 {
     struct node *node = w->node[i].node;
-    if (node->installing || statemachine_is_sweeping(node->sm))
+    if (node->modes.installing || statemachine_is_sweeping(node->sm))
         return;
     statemachine_begin_sweep(node->sm, statemachine_compacted(node->sm) - sim_below(&w->random, 2));
     w->node[i].woken = true;

@@ -1,0 +1,60 @@
+/* mode_flags.h - the conditions that restrict what a node may do.
+ *
+ * All flags are false on a healthy node, and several can be true at once.  Each flag is set by the
+ * one module that its comment names.  Do not combine flags by hand: modes.h answers whether the
+ * node may apply, flush, vote or lead, and health/serving.h whether it may serve clients.
+ * docs/internals/MODES.md has a table of all modes. */
+#ifndef NODE_MODE_FLAGS_H
+#define NODE_MODE_FLAGS_H
+
+#include <stdbool.h>
+
+struct mode_flags {
+    /* The process is shutting down.  The node takes no new requests, but pending requests may
+     * finish.  Set by node_stop. */
+    bool stopping;
+    /* The cluster has removed this member.  The process ends once the log has recorded the removal.
+     * Set by node.c. */
+    bool removed;
+
+    /* A snapshot is about to replace the state, so any change to the old state would be lost.  Set
+     * by snapshot/snapshot_fetch.c, and at startup for a stateless node. */
+    bool installing;
+    /* The state's file was damaged or discarded before this start.  The state machine is empty, and
+     * `installing` stays true, until another member's snapshot is installed (health/repair.h). */
+    bool stateless;
+    /* A defragmentation is copying the state's file.  The copy will replace the file, so the file
+     * must not change meanwhile.  Set by snapshot/defragmenter.c. */
+    bool rewriting;
+
+    /* The node needs a snapshot to catch up, and has no disk space for that snapshot.  Set by
+     * snapshot/snapshot_fetch.c. */
+    bool snapshot_too_large;
+    /* The node is too full to apply entries.  It still accepts entries into its log, because the
+     * other voters alone are no majority.  Set by snapshot/snapshot_fetch.c. */
+    bool logs_only;
+
+    /* A write to the log has taken so long that the disk counts as failed.  Set by
+     * health/latency.c. */
+    bool disk_stalled;
+    /* The disk has stalled, or is about to count as stalled.  The node reports this early warning
+     * so that no leader hands the leadership to this node.  Set by health/latency.c. */
+    bool disk_hangs;
+
+    /* The leader commits entries with the witness's acknowledgement instead of this node's, so this
+     * node may lack committed entries.  Copied from the Raft core by replication/raft_core.c. */
+    bool bypassed;
+
+    /* The node has met a cluster that was recovered or restored from its own.  It stays out of
+     * elections, so as not to revive the old cluster.  Set by membership/split_guard.c. */
+    bool abstains;
+    /* A recovered or restored cluster appears to have replaced this node's cluster.  The node
+     * serves no clients and sends only status reports.  A fenced node also abstains.  Set by
+     * membership/split_guard.c. */
+    bool fenced;
+    /* This node has founded a cluster alone, but another cluster lists it as a member with another
+     * data directory.  Set by membership/refusals.c. */
+    bool disputed;
+};
+
+#endif

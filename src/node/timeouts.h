@@ -1,0 +1,34 @@
+/* timeouts.h - how long the node's modules wait for the cluster.
+ *
+ * The values derive from the Raft core's timeouts, which grow with the measured latency of the
+ * cluster's disks and links (health/latency.h). */
+#ifndef NODE_TIMEOUTS_H
+#define NODE_TIMEOUTS_H
+
+#include "node_private.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/raft.h>
+
+enum { RETRY_MIN_MS = 1000 };
+
+/* Returns how long a running peer may take to answer a message that needs no disk write.  That is
+ * two network timeouts, so one late message does not make the peer count as down. */
+static inline uint64_t node_answer_ms(const struct node *node)
+{
+    return 2 * raft_network_timeout(node->raft);
+}
+
+/* Returns how long the node waits for a write of its own before it submits the write again. */
+static inline uint64_t node_retry_ms(const struct node *node)
+{
+    return max_u64(RETRY_MIN_MS, raft_commit_timeout(node->raft));
+}
+
+/* Returns how long an ordinary election may take, including a second round after a split vote. */
+static inline uint64_t node_election_ms(const struct node *node)
+{
+    return 2 * node_retry_ms(node);
+}
+
+#endif
