@@ -529,78 +529,143 @@ static uint64_t every_second(const struct node *node)
     return node->now_ms + 1000;
 }
 
-#define STATE(member) .state = offsetof(struct node, member)
+/* A module's part in the life of the node.  Every field is optional. */
+struct node_task {
+    /* Called once by node_new, after the Raft core has started. */
+    void (*start)(struct node *node);
+    /* Called in every iteration of the event loop. */
+    void (*run)(struct node *node);
+    /* Returns the time at which `run` must be called even if no event arrives, or UINT64_MAX. */
+    uint64_t (*deadline)(const struct node *node);
+    /* Called once by node_free, while the state of all modules still exists. */
+    void (*fini)(struct node *node);
+    /* For a task whose processor time grows with the data.  With the value N, `run` may spend 1/N
+     * of what is left of the iteration's work budget.  It finds that amount in node->work. */
+    unsigned budget_divisor;
+    /* A witness has no data, so it calls `run` and `deadline` only if this is true. */
+    bool runs_on_witness;
+};
 
-/* In the order in which they start and run (docs/internals/WORK.md).  All fields are optional. */
-static const struct node_task {
-    void (*run)(struct node *node);                /* in every iteration */
-    uint64_t (*deadline)(const struct node *node); /* when it needs one without any event */
-    void (*start)(struct node *node), (*fini)(struct node *node);
-    size_t state;   /* freed after the last `fini` */
-    unsigned share; /* its node->work is 1/share of what is left of the iteration's budget */
-    bool witness;   /* a witness runs it too */
-} TASKS[] = {
-    { .start = outbox_start, STATE(outbox) },
-    { .start = lost_start, STATE(receipts) },
-    { latency_run, NULL, latency_start, STATE(latency), .witness = true },
-    { core_run, core_deadline, STATE(core), .witness = true },
-    { split_run, NULL, split_start, STATE(split), .witness = true },
+/* The tasks start, run and end in this order (docs/internals/WORK.md).
+ *
+ * The order lets a request get as far as it can in one iteration: each task comes after the tasks
+ * that produce its input.  A task that came too early would see that input an iteration late, or
+ * only with the next event. */
+static const struct node_task TASKS[] = {
+    /* Any step of the Raft core may send a message, with a receipt, so these two start first. */
+    { .start = outbox_start },
+    { .start = lost_start },
+
+    /* Consensus.  The measured latencies stretch the timeouts, so they are updated before the Raft
+     * core checks its timers.  All later tasks see the resulting role and commit index. */
+    { .start = latency_start, .run = latency_run, .runs_on_witness = true },
+    { .run = core_run, .deadline = core_deadline, .runs_on_witness = true },
+
+    /* Decide whether this node may still serve and lead, before it answers any request. */
+    { .start = split_start, .run = split_run, .runs_on_witness = true },
     { .run = refusals_run },
-    { .run = end_refused_requests, .witness = true },
-    { survivors_run, STATE(survivors), .witness = true },
-    { leadership_run, NULL, leadership_start, STATE(leadership) },
-    { apply, NULL, apply_start, STATE(applying), .share = 2 },
-    { watches_run, watches_deadline, watches_start, watches_fini, STATE(watches), .share = 2 },
-    { tick, tick_deadline, STATE(timers), .witness = true },
-    { space_run, space_deadline, space_start, STATE(space) },
-    { compare_digests, digest_deadline, digest_start, STATE(digests) },
-    { announce, .deadline = announce_deadline, .witness = true },
-    { advance_state_clock, .deadline = clock_deadline },
-    { STATE(lease_clock) },
-    { leases_run, leases_deadline, leases_start, STATE(expiry), .share = 8 },
-    { retention_run, every_second, retention_start, STATE(retention), .share = 8 },
-    { .start = term_history_start, STATE(term_history) },
-    { compact_run, STATE(compaction) },
-    { fetch, fetch_deadline, fetch_start, fetch_fini, STATE(fetch) },
-    { sender_run, sender_deadline, sender_start, sender_fini, STATE(sender) },
-    { defrag_run, every_second, defrag_start, defrag_fini, STATE(defrag) },
-    { scrub_run, scrub_deadline, scrub_start, STATE(scrub) },
-    { repair_run, repair_deadline, repair_start, STATE(repair) },
-    { find_leader, .deadline = find_leader_deadline, .witness = true },
-    { .run = change_run, .witness = true },
-    { promotion_run, promotion_deadline, promotion_start, STATE(promotion) },
-    { probation_run, NULL, probation_start, STATE(probation) },
-    { probes_run, probes_deadline, probes_start, STATE(probes), .witness = true },
+    { .run = end_refused_requests, .runs_on_witness = true },
+    { .run = survivors_run, .runs_on_witness = true },
+    { .start = leadership_start, .run = leadership_run },
+
+    /* Apply committed entries, which completes writes and reads, and then notify the watchers.
+     * Clients wait for both tasks, so they get the largest parts of the budget. */
+    { .start = apply_start, .run = apply, .budget_divisor = 2 },
+    { .start = watches_start,
+      .run = watches_run,
+      .deadline = watches_deadline,
+      .fini = watches_fini,
+      .budget_divisor = 2 },
+    /* Requests time out only after applying, which may still have completed them. */
+    { .run = tick, .deadline = tick_deadline, .runs_on_witness = true },
+
+    /* Check the disk space and the data as they are after applying. */
+    { .start = space_start, .run = space_run, .deadline = space_deadline },
+    { .start = digest_start, .run = compare_digests, .deadline = digest_deadline },
+
+    /* These tasks submit the node's own writes, which writes_run proposes further down. */
+    { .run = announce, .deadline = announce_deadline, .runs_on_witness = true },
+    { .run = advance_state_clock, .deadline = clock_deadline },
+    { .start = leases_start, .run = leases_run, .deadline = leases_deadline, .budget_divisor = 8 },
+    { .start = retention_start,
+      .run = retention_run,
+      .deadline = every_second,
+      .budget_divisor = 8 },
+
+    /* Maintain the log and the state. */
+    { .start = term_history_start },
+    { .run = compact_run },
+    { .start = fetch_start, .run = fetch, .deadline = fetch_deadline, .fini = fetch_fini },
+    { .start = sender_start, .run = sender_run, .deadline = sender_deadline, .fini = sender_fini },
+    { .start = defrag_start, .run = defrag_run, .deadline = every_second, .fini = defrag_fini },
+    { .start = scrub_start, .run = scrub_run, .deadline = scrub_deadline },
+    /* repair_start must follow apply_start, because it corrects the auth setting that apply_start
+     * has read from the empty state of a damaged node. */
+    { .start = repair_start, .run = repair_run, .deadline = repair_deadline },
+
+    /* Membership. */
+    { .run = find_leader, .deadline = find_leader_deadline, .runs_on_witness = true },
+    { .run = change_run, .runs_on_witness = true },
+    { .start = promotion_start, .run = promotion_run, .deadline = promotion_deadline },
+
+    /* probation_run limits the health that probes_run then reports to the other members. */
+    { .start = probation_start, .run = probation_run },
+    { .start = probes_start,
+      .run = probes_run,
+      .deadline = probes_deadline,
+      .runs_on_witness = true },
+
+    /* Propose all writes of this iteration as one batch, and confirm all reads with one round of
+     * heartbeats.  First take the keepalives out of the queue of writes, because they are answered
+     * like reads, and update the limit on disk space by which writes are admitted. */
     { .run = leases_take_keepalives },
-    { charge_limit_run, NULL, charge_limit_start, STATE(charge_limit) },
-    { writes_run, writes_deadline, writes_start, STATE(writes), .share = 4, .witness = true },
-    { reads_run, NULL, reads_start, STATE(reads) },
-    { stop, .deadline = stop_deadline, .witness = true },
-    { apply_flush, .deadline = apply_deadline, .witness = true },
-    { log_writer_flush, .fini = log_writer_stop, STATE(log_writer) },
-    { apply_prefetch, .share = 4 },
-    { reads_run_large, .share = 16 }, /* a write waits for several of these slices */
-    { .run = probes_report_changes, .witness = true },
+    { .start = charge_limit_start, .run = charge_limit_run },
+    { .start = writes_start,
+      .run = writes_run,
+      .deadline = writes_deadline,
+      .budget_divisor = 4,
+      .runs_on_witness = true },
+    { .start = reads_start, .run = reads_run },
+    /* A stopping leader hands over its leadership only after it has proposed its last writes. */
+    { .run = stop, .deadline = stop_deadline, .runs_on_witness = true },
+
+    /* Any task above may have asked for a flush of the state.  The log drops its old entries in a
+     * write of their own only if no proposal above has taken that job along. */
+    { .run = apply_flush, .deadline = apply_deadline, .runs_on_witness = true },
+    { .run = log_writer_flush, .fini = log_writer_stop },
+
+    /* Slow reading comes last, while the disks and the peers work on what was sent above.  One
+     * write takes several iterations, and large reads delay each, so they get a small part. */
+    { .run = apply_prefetch, .budget_divisor = 4 },
+    { .run = reads_run_large, .budget_divisor = 16 },
+    /* Any task may have changed this node's health, or waited for the disk.  Report that now. */
+    { .run = probes_report_changes, .runs_on_witness = true },
 };
 enum { N_TASKS = sizeof TASKS / sizeof TASKS[0] };
+_Static_assert(N_TASKS <= 64, "raise the count in the pragmas that unroll the loops over TASKS");
 
 void node_run(struct node *node)
 {
-    uint64_t left = WORK_PER_ITERATION;
+    uint64_t budget = WORK_PER_ITERATION;
     bool has_data = !node_is_witness(node);
     node->now_ms = node_now(node);
     node->state_waited_us = node->state->waited_us;
     node->log_waited_us = node->log->waited_us;
     node->past_lookups_work = 0;
-#pragma GCC unroll 64 /* into direct calls */
+    /* Unrolling lets the compiler replace the table by a sequence of direct calls. */
+#pragma GCC unroll 64
     for (const struct node_task *task = TASKS; task != TASKS + N_TASKS; task++) {
-        if (task->share > 0)
-            left -= node->work = left / task->share;
-        if (task->run != NULL && (task->witness || has_data))
+        bool has_budget = task->budget_divisor > 0;
+        if (has_budget) {
+            node->work = budget / task->budget_divisor;
+            budget -= node->work;
+        }
+        if (task->run != NULL && (task->runs_on_witness || has_data))
             task->run(node);
-        left += task->share > 0 ? node->work : 0;
+        if (has_budget)
+            budget += node->work; /* Later tasks get what this task has not spent. */
     }
-    node->work_done += WORK_PER_ITERATION - left;
+    node->work_done += WORK_PER_ITERATION - budget;
 }
 
 uint64_t node_deadline(const struct node *node)
@@ -609,7 +674,7 @@ uint64_t node_deadline(const struct node *node)
     bool has_data = !node_is_witness(node);
 #pragma GCC unroll 64
     for (const struct node_task *task = TASKS; task != TASKS + N_TASKS; task++)
-        if (task->deadline != NULL && (task->witness || has_data))
+        if (task->deadline != NULL && (task->runs_on_witness || has_data))
             due = min_u64(due, task->deadline(node));
     return due;
 }
@@ -758,6 +823,48 @@ static enum err boot_stores(struct node *node, char *message)
     return err;
 }
 
+/* Frees the node and the state of all modules.  The state of a module that has not started is NULL.
+ * Memory that such a state points to was freed by the module's `fini` in TASKS. */
+static void free_memory(struct node *node)
+{
+    free(node->applying);
+    free(node->charge_limit);
+    free(node->compaction);
+    free(node->core);
+    free(node->defrag);
+    free(node->digests);
+    free(node->expiry);
+    free(node->fetch);
+    free(node->latency);
+    free(node->leadership);
+    free(node->lease_clock);
+    free(node->log_writer);
+    free(node->outbox);
+    free(node->probation);
+    free(node->probes);
+    free(node->promise);
+    free(node->promotion);
+    free(node->reads);
+    free(node->receipts);
+    free(node->repair);
+    free(node->retention);
+    free(node->scrub);
+    free(node->sender);
+    free(node->space);
+    free(node->split);
+    free(node->survivors);
+    free(node->term_history);
+    free(node->timers);
+    free(node->watches);
+    free(node->writes);
+
+    configs_fini(node);
+    statemachine_free(node->sm);
+    free(node->raft);
+    free(node->peers);
+    free(node);
+}
+
 enum err node_new(const struct node_config *config, const struct node_host *host,
                   struct log_store *log, struct state_store *state,
                   struct snapshot_store *snapshots, struct network *network, struct node **out,
@@ -782,11 +889,7 @@ enum err node_new(const struct node_config *config, const struct node_host *host
 
     enum err err = boot_stores(node, message);
     if (err != OK) {
-        statemachine_free(node->sm);
-        configs_fini(node);
-        free(node->repair);
-        free(node->peers);
-        free(node);
+        free_memory(node);
         return err;
     }
     lost_load(node);
@@ -831,13 +934,5 @@ void node_free(struct node *node)
     for (const struct node_task *task = TASKS; task != TASKS + N_TASKS; task++)
         if (task->fini != NULL)
             task->fini(node);
-    for (const struct node_task *task = TASKS; task != TASKS + N_TASKS; task++)
-        if (task->state != 0)
-            free(*(void **)(void *)((char *)node + task->state));
-    configs_fini(node);
-    statemachine_free(node->sm);
-    free(node->promise);
-    free(node->raft);
-    free(node->peers);
-    free(node);
+    free_memory(node);
 }
