@@ -60,9 +60,10 @@ static bool has_other_incarnation(const struct node *node, const struct envelope
     return recorded != 0 && recorded != raft_incarnation_of(envelope->incarnation);
 }
 
-/* Whether another voter has this address.  A sender that claims this node's own address is
+/* Whether the newest configuration in the log gives this address to another voter.  An address
+ * that a voter has moved to since does not count.  A sender that claims this node's own address is
  * misconfigured, for example with localhost on two machines. */
-static bool is_voters_address(const struct node *node, const char *raft_addr)
+static bool is_logged_address_of_other_voter(const struct node *node, const char *raft_addr)
 {
     const struct configuration *current = configs_current(node);
     for (uint32_t i = 0; raft_addr != NULL && i < current->members.n; i++)
@@ -98,7 +99,8 @@ static void refuse_cluster(struct node *node, const struct envelope *envelope, c
         add_unknown_peer(node, envelope);
     /* Also match by address: a member that was replaced there has a different id. */
     if (has_other_incarnation(node, envelope) ||
-        (!configs_bootstrapping(node) && is_voters_address(node, envelope->raft_addr))) {
+        (!configs_bootstrapping(node) &&
+         is_logged_address_of_other_voter(node, envelope->raft_addr))) {
         snprintf(why, REFUSAL_MAX,
                  "%s: the cluster %016" PRIx64 " still lists this node as a member; that is "
                  "expected only after holdfast recover or restore",
@@ -145,7 +147,7 @@ static bool refuse_removed(struct node *node, const struct envelope *envelope, c
     /* A node without a data directory derives its id from its address alone.  If that id was
      * removed, but a voter has the address, then that voter has lost its disk for the second
      * time. */
-    if (is_voters_address(node, envelope->raft_addr))
+    if (is_logged_address_of_other_voter(node, envelope->raft_addr))
         snprintf(why, REFUSAL_MAX,
                  "%s: the cluster knows the node at %s with another data directory", REPLACED,
                  envelope->raft_addr);

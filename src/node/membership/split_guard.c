@@ -76,7 +76,8 @@ void split_refuse(struct node *node, const struct envelope *envelope, char *why)
 
 /* ---- the old cluster */
 
-/* An address that the peer has only advertised may be that of a copy of its data directory. */
+/* Whether the peer is a voter, and is dialed at the address that the cluster has recorded for it.
+ * An address that the peer has only advertised may be that of a copy of its data directory. */
 static bool is_voter_at_configured_address(const struct node *node, const struct peer *peer)
 {
     const struct configuration *current = configs_current(node);

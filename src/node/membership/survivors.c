@@ -27,7 +27,9 @@ struct survivors {
 
 /* ---- is this node a survivor? */
 
-static bool is_address_of_voter(const struct node *node, const char *raft_addr)
+/* Whether this node now dials this address to reach a voter, even if the voter has only advertised
+ * the address.  That is enough for an alarm; a fence needs more (split_guard.c). */
+static bool is_current_address_of_voter(const struct node *node, const char *raft_addr)
 {
     for (const struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++)
         if (configs_is_voter(node, peer->id) && strcmp(peer->raft_addr, raft_addr) == 0)
@@ -62,7 +64,7 @@ bool node_is_displaced(const struct node *node, const struct occupant *occupant,
                        struct survivor *out)
 {
     const struct identity *identity = &node->config.identity;
-    if (configs_bootstrapping(node) || !is_address_of_voter(node, occupant->raft_addr) ||
+    if (configs_bootstrapping(node) || !is_current_address_of_voter(node, occupant->raft_addr) ||
         !belongs_to_rival_cluster(node, occupant))
         return false;
     *out = (struct survivor){ .last = raft_last_position(node->raft),
