@@ -1,5 +1,9 @@
-/* api.h - the client APIs of one node: REST (holdfast-api(7)) and etcd's (docs/ETCD.md).  Loop
- * thread only; its HTTP threads are internal. */
+/* api.h - the server for the client APIs of one node: REST (holdfast-api(7)) and etcd's API
+ * (docs/ETCD.md).
+ *
+ * The server turns HTTP requests into requests to the node (op.h), and their results into
+ * responses.  It may start HTTP threads of its own, but call the functions below only on the thread
+ * of the node's event loop. */
 #ifndef HOLDFAST_API_H
 #define HOLDFAST_API_H
 
@@ -11,89 +15,127 @@
 struct event_base;
 struct tls;
 
-/* The result of a reload: comma-separated option names. */
+/* What a reload of the configuration did.  `changed` lists the options that took effect, and
+ * `needs_restart` the options whose new value only a restart applies.  Commas separate the
+ * names. */
 struct reloaded {
     char changed[1024], needs_restart[1024];
-    char files[256];    /* options whose certificates or keys were read again */
-    char refused[1600]; /* a message that names the unchanged options and the reason; or "" */
+    char files[256]; /* The options whose certificate or key files were read again. */
+    /* A message that says which changed options were not applied, and why.  Empty if none was
+     * refused. */
+    char refused[1600];
 };
-/* On the node's loop.  False with a message in `why` (API_WHY_MAX bytes): nothing has changed. */
+/* An api_reload_fn reloads the configuration, on the node's thread.  If it fails, it changes
+ * nothing, writes the reason to `why` (API_WHY_MAX bytes) and returns false. */
 enum { API_WHY_MAX = 768 };
 typedef bool api_reload_fn(void *arg, struct reloaded *out, char *why);
 
 struct api_config {
-    const char *listen;  /* host:port */
-    bool open_discovery; /* /version and etcd's member list need no identity */
-    bool redirect;       /* answer 307 instead of forwarding */
-    uint32_t default_timeout_ms, max_timeout_ms; /* default per request; ?timeout= overrides it */
+    const char *listen; /* The address of the client port, as host:port. */
+    /* If true, /version and etcd's member list are served without authentication. */
+    bool open_discovery;
+    /* If true, a follower by default redirects clients to the leader (307) instead of forwarding
+     * their requests. */
+    bool redirect;
+    /* The timeout of a request without ?timeout=, and the highest timeout that a request may ask
+     * for. */
+    uint32_t default_timeout_ms, max_timeout_ms;
     uint32_t idempotency_window_ms;
-    uint32_t watch_progress_ms; /* between etcd's notifications of an idle watcher */
-    uint32_t slow_ms;           /* requests that take this long are logged; 0: none */
+    /* The interval between progress notifications to an idle watcher of etcd's API. */
+    uint32_t watch_progress_ms;
+    uint32_t slow_ms; /* Requests that take at least this long are logged.  0 turns that off. */
     uint32_t connections_max;
-    uint32_t request_size_max; /* up to REQUEST_SIZE_MAX; 0: REQUEST_SIZE_DEFAULT */
-    uint32_t http_threads;     /* up to HTTP_THREADS_MAX; 0: the main loop serves HTTP */
-    /* The next four are called on any of the server's threads. */
-    uint64_t (*now_ms)(void *arg);  /* the node's clock */
-    uint64_t (*now_us)(void *arg);  /* monotonic, for latencies only */
-    uint64_t (*wall_ms)(void *arg); /* only for login tokens */
-    uint64_t (*cpu_us)(void *arg);  /* processor time of the calling thread, for statistics only */
-    /* Statistics of the peer network for /stats; or NULL. */
+    /* The limit on the keys and values in one request, in bytes, up to REQUEST_SIZE_MAX.  0 means
+     * REQUEST_SIZE_DEFAULT. */
+    uint32_t request_size_max;
+    /* The number of HTTP threads, up to HTTP_THREADS_MAX.  With 0, the node's own event loop serves
+     * HTTP. */
+    uint32_t http_threads;
+    /* The next four callbacks read clocks.  Any of the server's threads may call them. */
+    /* Must be the monotonic clock that the node uses, because the node checks request deadlines
+     * against it. */
+    uint64_t (*now_ms)(void *arg);
+    uint64_t (*now_us)(void *arg); /* A monotonic clock, used only to measure latencies. */
+    /* The wall clock, used only to issue and expire login tokens. */
+    uint64_t (*wall_ms)(void *arg);
+    /* The processor time of the calling thread, used only for statistics. */
+    uint64_t (*cpu_us)(void *arg);
+    /* Returns the statistics of the links to other nodes, for GET /stats.  May be NULL. */
     void (*network_stats)(void *arg, struct network_stats *out);
-    struct tracer *tracer; /* NULL: requests are not traced */
-    api_reload_fn *reload; /* NULL: reloading is not supported */
+    struct tracer *tracer; /* If NULL, requests are not traced. */
+    api_reload_fn *reload; /* If NULL, POST /admin/reload fails. */
     void *arg;
-    struct admission *admission; /* borrowed; NULL: no access control */
-    bool auth_is_optional;      /* despite admission_config.auth, a request may lack a credential */
-    const char *storage;        /* "lmdb" or "memory", as /status shows it */
-    const char *data_path;      /* of the data directory; NULL: there is none */
-    const char *lmdb_version;   /* as /version shows it; NULL: not known */
-    const char *http_addr;      /* host:port of this node, for clients */
-    struct tls *tls;            /* of the port for clients; NULL: it is plain */
-    const struct tls *peer_tls; /* of the links to other nodes, for /status only */
-    const char *probes_listen;  /* a second, plain port that answers only probes; or NULL */
-    const char *allow_hosts, *allow_origins; /* holdfast-server(8), --allow-host and --allow-origin;
-                                              * or NULL */
+    /* Checks credentials and rate limits.  If NULL, the server has no access control. */
+    struct admission *admission;
+    /* If true, a request without a credential is served even though the node runs with --auth. */
+    bool auth_is_optional;
+    const char *storage;      /* The kind of storage that GET /status shows: "lmdb" or "memory". */
+    const char *data_path;    /* The path of the data directory, or NULL if the node has none. */
+    const char *lmdb_version; /* The LMDB version that GET /version shows, or NULL if unknown. */
+    const char *http_addr;    /* The host:port at which clients reach this node. */
+    /* The TLS settings of the client port.  If NULL, the port serves plain HTTP. */
+    struct tls *tls;
+    /* The TLS settings of the links to other nodes.  The server only reports on them. */
+    const struct tls *peer_tls;
+    /* The address of a second port, without TLS, that serves only health probes and metrics.  May
+     * be NULL. */
+    const char *probes_listen;
+    /* The values of --allow-host and --allow-origin (holdfast-server(8)).  Each may be NULL. */
+    const char *allow_hosts, *allow_origins;
 };
 
 struct api;
 
-/* Listens immediately; requests go to the node once `base` is run.  Borrows the node and the
- * pointers in `config`.  ERR_IO with details in `message` (HTTP_MESSAGE_MAX). */
+/* Creates the server, which listens immediately.  Requests reach the node once the event loop
+ * `base` runs.  The node and everything that `config` points to must outlive the server.  On
+ * failure, writes the details to `message`, which has HTTP_MESSAGE_MAX bytes. */
 MUST_CHECK enum err api_new(struct event_base *base, const struct api_config *config,
                             struct node *node, struct api **out, char *message);
-/* Handles a request from the raft port, the only port that a joining node knows.  An
- * http_handler_fn; `api` as from api_new. */
+/* Handles an HTTP request that arrived on the raft port, the only port that a joining node knows.
+ * `api` is the struct api from api_new.  It is a void pointer so that the function fits
+ * http_handler_fn. */
 void api_handle(void *api, struct http_request *request);
-/* Adds the spans of a write that node_host.traced reports. */
+/* Records the tracing spans of a write that a follower forwarded to this leader.  Call it from the
+ * node's `traced` callback (struct node_host). */
 void api_trace_forwarded(struct tracer *tracer, const struct op *op, uint64_t took_us);
 
-/* Updates only the timeouts and slow_ms. */
+/* Applies a changed configuration.  Only the two timeouts, `idempotency_window_ms`,
+ * `watch_progress_ms` and `slow_ms` can change while the server runs. */
 void api_reconfigure(struct api *api, const struct api_config *config);
-uint16_t api_port(const struct api *api); /* the one listened on */
-/* New requests are answered 503 shutting_down and their connections closed. */
+/* Returns the client port's number, which the kernel chose if the configuration had port 0. */
+uint16_t api_port(const struct api *api);
+/* Begins the shutdown.  From now on, a new request gets a 503 shutting_down, and its connection is
+ * closed. */
 void api_stop(struct api *api);
-bool api_idle(struct api *api); /* all requests are answered, and the answers sent */
-/* Stops the HTTP threads and ends the streams.  Call it after the loop has stopped, before freeing
- * the node and its stores.  Delivers the tasks that the threads had queued for the node. */
+/* Returns true if all requests are answered and all responses have been sent. */
+bool api_idle(struct api *api);
+/* Stops the HTTP threads, ends the streaming responses, and hands the node what the threads had
+ * still queued for it.  Call this after the event loop has stopped, and before freeing the node and
+ * its stores. */
 void api_detach(struct api *api);
-/* Open requests fail with shutting_down; writes report an unknown outcome.  After api_detach the
- * node may be freed before this call (its pending ops then answer those requests) or after it; it
- * must not run in between. */
-void api_free(struct api *api); /* NULL is fine */
+/* Frees the server, and does nothing if `api` is NULL.  Requests that are still open fail with
+ * shutting_down, and writes among them report an unknown outcome.
+ *
+ * After api_detach, the node and the server may be freed in either order, but the node must not run
+ * in between.  If the node is freed first, it completes the open requests itself. */
+void api_free(struct api *api);
 
-/* A survivor of an earlier cluster as a JSON object.  Reading returns false if it is invalid. */
+/* These two convert a struct survivor to and from a JSON object.  A survivor (node.h) is a node
+ * that still belongs to a cluster that has since been restored or recovered without it.
+ * api_read_survivor returns false if the object is invalid. */
 struct cJSON;
 struct json;
 void api_write_survivor(struct json *out, const struct survivor *survivor);
 bool api_read_survivor(const struct cJSON *json, struct survivor *out);
 
-/* A file of a web page, built into the program. */
+/* A file of a web page, such as a script or a style sheet, that is compiled into the program. */
 struct web_file {
     const char *path, *type;
     const unsigned char *data;
     const size_t *size;
 };
-/* The console's file at a path such as /ui/console.css, or NULL. */
+/* Returns the web console's file for a URL path such as /ui/console.css, or NULL if there is no
+ * such file. */
 const struct web_file *api_console_file(struct slice path);
 
 #endif

@@ -7,7 +7,9 @@
 
 #include <stdlib.h>
 
-/* The worker on the main loop listens only if there are no HTTP threads. */
+/* Creates and starts all workers.  workers[0] runs on the node's event loop, and listens on the
+ * client port only if there are no HTTP threads.  Otherwise workers[1] opens that port, and the
+ * later workers share it. */
 static enum err start_workers(struct api *api, char *message)
 {
     unsigned threads = api->config.http_threads;
@@ -97,7 +99,8 @@ void api_detach(struct api *api)
     for (unsigned i = 0; i < api->n_workers; i++)
         worker_join(&api->workers[i]);
     if (api->inbox.event != NULL)
-        task_inbox_run(&api->inbox); /* tasks still queued for the node */
+        /* Hand the node the requests that the stopped threads had still queued for it. */
+        task_inbox_run(&api->inbox);
     api->detached = true;
 }
 

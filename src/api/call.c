@@ -1,8 +1,10 @@
-/* call.c - a request's lifecycle, and its round trip to the node.
+/* call.c - creates and frees calls (one for each client request), and takes their requests to the
+ * node and back.
  *
- * A handler submits an operation here, and receives its completion here; nothing else in this
- * folder uses the node.  On the node's own loop both are plain calls.  A worker thread posts them
- * to the loop and gets them back. */
+ * A handler submits an op (a request to the node, op.h) here, and gets its completion from here.
+ * No other file in src/api submits ops.  If HTTP is served on the node's own event loop, submission
+ * and completion are plain function calls.  A worker thread instead posts the call to the node's
+ * thread, which posts it back when the op is complete. */
 #include "call.h"
 #include "client_budgets.h"
 
@@ -10,9 +12,10 @@
 
 #include <stdlib.h>
 
-/* ---- begin and end */
+/* ---- Creating and freeing calls */
 
-/* Only the worker's own thread writes the counter. */
+/* Only the worker's own thread writes `n_calls`, so a plain load and store is enough, and cheaper
+ * than an atomic addition. */
 static void count_calls(struct worker *worker, int more)
 {
     uint64_t n = atomic_load_explicit(&worker->n_calls, memory_order_relaxed);
@@ -69,7 +72,8 @@ void call_end(struct call *call)
         call_release(call, which, call->held[which]);
     unprotected_calls_end(call);
     if (call->submitted) {
-        call->abandoned = true; /* from here on the node's thread may free it */
+        /* From this assignment on, the node's thread may free the call at any moment. */
+        call->abandoned = true;
         return;
     }
     op_clear(&call->op);
@@ -85,7 +89,7 @@ void call_end(struct call *call)
     free(call);
 }
 
-/* ---- between threads */
+/* ---- Moving a call between threads */
 
 static void run_task(struct task *task)
 {
@@ -116,9 +120,12 @@ void call_from_main(struct call *call, struct worker *worker, void (*next)(struc
         next(call);
 }
 
-/* ---- copying writes.  A revert, or a put that keeps its value, writes far more than its request
- * carries, and only its result says how much.  So under a limit on bytes per second, a client's
- * copying writes run one at a time.  The queue belongs to the node's thread. */
+/* ---- Rate limits for writes that copy stored values
+ *
+ * A revert, or a put that keeps the key's value, can write far more bytes than its request has, and
+ * only its result shows how many.  Many such "copying writes" in parallel would all pass a limit on
+ * bytes per second before the first was counted.  So under such a limit, each client's copying
+ * writes run one at a time.  Only the node's thread touches their queue, api->copying. */
 
 static bool copying_is_metered(const struct call *call)
 {
@@ -151,7 +158,8 @@ static void make_due(struct api *api, struct call *call)
     api->copying.due = call;
 }
 
-/* Charges the bytes that the call has copied, and schedules its client's next call. */
+/* Counts the bytes that the write has copied against its client's rate limit, and lets that
+ * client's next copying write start. */
 static void copying_end(struct call *call, uint64_t now_ms)
 {
     struct api *api = call->worker->api;
@@ -167,9 +175,10 @@ static void copying_end(struct call *call, uint64_t now_ms)
         make_due(api, next);
 }
 
-/* ---- one operation */
+/* ---- Submitting an op to the node, and completing it */
 
-/* Reports to admission control whether the node recognised the token. */
+/* Tells admission control whether the node recognised the request's token.  If the token is valid,
+ * the call from now on counts against the token's identity instead of the client's address. */
 static void record_token_validity(struct call *call)
 {
     struct admission *admission = call->worker->api->config.admission;
@@ -182,14 +191,21 @@ static void record_token_validity(struct call *call)
         admission_renew_login(admission, &call->op.credential, call_wall_ms(call));
 }
 
-/* A read of the local state confirms nothing: that may still have a replaced password.  Watches are
- * the exception, since they must also begin during an election.  Changes to roles and tokens always
- * need the current password, or the old one could undo its replacement. */
+/* Marks the call's token as confirmed if this op has verified it against the latest state.  Later
+ * ops of the call then need only the identity, so a long stream outlives its login token or a
+ * change of password.
+ *
+ * A read of the local state confirms nothing, because a lagging node may still have the old
+ * password.  A watch confirms the token anyway, because watches must also start during an election.
+ * A change of roles or tokens is never confirmed, or an old password could undo its own
+ * replacement. */
 static void confirm_token(struct op *op)
 {
     bool saw_latest = (op_is_read(op) || op_is_write(op)) &&
                       (op->read.consistency == CONSISTENCY_LINEARIZABLE ||
-                       op->read.consistency == CONSISTENCY_AVAILABLE); /* else it became stale */
+                       /* The node changes CONSISTENCY_AVAILABLE to a weaker consistency if it had
+                        * to fall back on its local state. */
+                       op->read.consistency == CONSISTENCY_AVAILABLE);
     if (op->err == OK && (saw_latest || op->type == OP_WATCH) && op->need.identity &&
         (op->need.areas & AREA_AUTH) == 0)
         op->credential.is_confirmed = true;
@@ -206,7 +222,8 @@ static void record_overload(const struct op *op)
 static void on_returned(struct call *call)
 {
     call->submitted = false;
-    if (call->abandoned) { /* while it was on its way back from the node's thread */
+    /* The call ended while the completed op was on its way back from the node's thread. */
+    if (call->abandoned) {
         call_end(call);
         return;
     }
@@ -228,7 +245,8 @@ static void on_returned(struct call *call)
         call->refused(call);
 }
 
-/* Completes the op as the node would with a full queue. */
+/* Fails call->op with ERR_OVERLOADED without submitting it, as the node does when its queue is
+ * full. */
 static void refuse_op(struct call *call)
 {
     call_release_op(call);
@@ -255,7 +273,9 @@ static void on_rate_exceeded(struct call *call)
 
 static void return_to_worker(struct call *call, void (*next)(struct call *))
 {
-    if (call->abandoned) { /* the server may be gone, too */
+    /* The call has already ended, and its worker may have been freed, so free the call on this
+     * thread. */
+    if (call->abandoned) {
         call->submitted = false;
         call_end(call);
         return;
@@ -263,7 +283,9 @@ static void return_to_worker(struct call *call, void (*next)(struct call *))
     call_from_main(call, call->worker, next);
 }
 
-/* The node may complete each one at once, which must not lead to recursion. */
+/* Submits each copying write (one that copies stored values) whose turn has come, or fails it if
+ * its client is over the rate limit.  The node may complete a write inside node_submit, which calls
+ * this function again.  `is_submitting` prevents that recursion. */
 static void submit_due_copying(struct api *api)
 {
     if (api->copying.is_submitting)
@@ -275,7 +297,8 @@ static void submit_due_copying(struct api *api)
         uint64_t wait_ms = admission_bytes_wait_ms(api->config.admission, call->client_key,
                                                    call->metered_bytes, now_ms);
         if (wait_ms == 0 && now_ms < call->op.deadline_ms && !api->detached) {
-            /* A short timeout would hide the size of a write that is applied anyway. */
+            /* Ignore the client's timeout.  A write that timed out could still be applied, and its
+             * bytes would then never be counted against the rate limit. */
             call->op.deadline_ms = now_ms + api->defaults.timeout_max_ms;
             node_submit(api->node, &call->op);
         } else {
@@ -317,7 +340,8 @@ struct op *call_prepare(struct call *call, enum op_type type)
         blob_unref(call->earlier_command);
         call->earlier_command = blob_ref(op->write.command);
     }
-    if (op->done != NULL) /* it has been used */
+    /* Only an op that has been submitted before has `done` set, and may own a result. */
+    if (op->done != NULL)
         op_clear(op);
     op->type = type;
     op->read.min_swept = op->read.revision = op->read.sub = 0;
@@ -328,7 +352,8 @@ struct op *call_prepare(struct call *call, enum op_type type)
     return op;
 }
 
-/* `parameters` apply to this op only. */
+/* Submits call->op with the timeout and consistency in `parameters`, which need not be the
+ * request's own. */
 static void submit_with(struct call *call, const struct parameters *parameters,
                         void (*finish)(struct call *))
 {
@@ -341,7 +366,8 @@ static void submit_with(struct call *call, const struct parameters *parameters,
     op->read.consistency = parameters->consistency;
     op->read.min_revision = parameters->min_revision;
     op->read.max_stale_ms = parameters->max_stale_ms;
-    /* With thousands of watches this would be most of the work; `node` stays as it was. */
+    /* A watch that is already streaming does not ask for the node's status, so call->node keeps its
+     * old content.  With thousands of watches, copying the status would be most of the work. */
     op->status = op->type == OP_WATCH && call->http == NULL ? NULL : &call->node;
     op->done = on_op_completed;
     op->user = call;
@@ -509,7 +535,7 @@ void call_limit_timeout(struct call *call)
         call->parameters.timeout_ms = 1000;
 }
 
-/* ---- the node's status */
+/* ---- The node's status */
 
 static void on_status_refreshed(struct call *call)
 {
@@ -530,7 +556,8 @@ const struct node_status *worker_node_status(struct worker *worker)
 
 const struct node_status *call_node(struct call *call)
 {
-    bool is_valid = call->has_node_status && !call->submitted; /* else the node may be writing it */
+    /* While the op is submitted, the node's thread may be writing to call->node. */
+    bool is_valid = call->has_node_status && !call->submitted;
     return is_valid ? &call->node : worker_node_status(call->worker);
 }
 

@@ -1,7 +1,9 @@
-/* client_budgets.c - the budgets of all HTTP workers, and what each call holds of them.
+/* client_budgets.c - sets the limits on what clients share, and counts how much each call holds.
+ * All HTTP workers use the same budgets.
  *
- * The node refuses operations when its queues are full, whichever client they are for.  The budgets
- * for operations end below those limits, so the node still has space for the smaller holders. */
+ * The node refuses every request once its queues are full, whichever client filled them.  So the
+ * budgets for reads, writes and watches end below the sizes of those queues.  A client that has
+ * used up a budget then still leaves room in the node for the other clients. */
 #include "client_budgets.h"
 
 #include <holdfast/memory_limit.h>
@@ -40,7 +42,7 @@ void budgets_check(struct worker *worker)
             evtimer_add(worker->give_way, &(struct timeval){ .tv_usec = GIVE_WAY_MS * 1000 });
 }
 
-/* ---- calls */
+/* ---- What each call holds */
 
 void call_set_client(struct call *call)
 {
@@ -67,13 +69,16 @@ bool call_hold(struct call *call, enum api_budget which, uint64_t amount)
 
 void call_release(struct call *call, enum api_budget which, uint64_t amount)
 {
-    if (amount == 0) /* the server may be gone */
+    /* A call that holds nothing may outlive the server, so do not touch call->worker. */
+    if (amount == 0)
         return;
     call->held[which] -= amount;
     budget_add(&call->worker->api->budgets[which], call->client_key, -(int64_t)amount);
 }
 
-/* One amount for both of the node's limits, on the number of writes and on their bytes. */
+/* Returns how much of BUDGET_WRITES the call's write takes.  The node limits both the number of
+ * waiting writes and their bytes.  One budget covers both limits, because a small write counts as
+ * the byte limit divided by the limit on the number. */
 static uint64_t cost_of_write(const struct call *call)
 {
     const struct blob *command = call->op.write.command;

@@ -1,7 +1,11 @@
-/* give_way.c - frees an overdrawn budget at the expense of its largest holder.
+/* give_way.c - ends calls of the client that holds most of an overdrawn budget, so that other
+ * clients get their share.
  *
- * If a tenth of what that client holds is above the limit, each worker ends a tenth of its calls,
- * the newest first.  The timer repeats until that was enough. */
+ * A client with a small share may overdraw the budget for memory or for watches (budget.h).  The
+ * client that holds the most must then give up the excess.  Its calls are spread over the workers,
+ * so each worker ends the same fraction.  For example, if the excess is a tenth of what the client
+ * holds, each worker ends a tenth of that client's calls, the newest first.  A timer repeats this
+ * until the budget is within its limit. */
 #include "give_way.h"
 
 #include "client_budgets.h"
@@ -11,7 +15,9 @@ static bool is_etcd_stream(const struct call *call)
     return call->rpc != NULL && call->stop != NULL;
 }
 
-/* The watches of an etcd stream are held by its children. */
+/* Returns true if the call belongs to `client`, and ending it would free some of the budget
+ * `which`.  A stream of etcd's API holds only memory itself, and its watches are counted in its
+ * child calls.  Ending the stream frees both. */
 static bool can_free(const struct call *call, enum api_budget which, uint64_t client)
 {
     if (call->client_key != client || call->gives_way)
@@ -21,7 +27,8 @@ static bool can_free(const struct call *call, enum api_budget which, uint64_t cl
     return call->held[which] > 0 && (call->op.type == OP_WATCH || op_is_read(&call->op));
 }
 
-/* The call ends later, so it stays in its list. */
+/* Makes the call end soon.  The call is not freed yet, so the caller can go on iterating over its
+ * list. */
 static void end_soon(struct call *call)
 {
     call->gives_way = true;

@@ -1,5 +1,6 @@
-/* http_worker.c - one HTTP event loop: its listeners and their limits, its thread, and its
- * shutdown.  Each complete request becomes a call here and goes to routes.c. */
+/* http_worker.c - a worker is one event loop that serves HTTP.  This file sets up its listeners and
+ * their limits, starts its thread, and shuts it down.  Each complete request becomes a struct call
+ * here, and goes on to routes.c. */
 #include "client_budgets.h"
 #include "give_way.h"
 #include "handlers.h"
@@ -21,10 +22,12 @@ enum {
     PROBE_TIMEOUT_MS = 400,
     EVICT_AFTER_MS = 1000,
     REFRESH_MS = 50,
-    PRIORITIES = 2, /* tasks run after the socket events of a poll */
+    /* A worker thread's loop has two libevent priorities.  Sockets and the tasks from other threads
+     * both use the lower one. */
+    PRIORITIES = 2,
 };
 
-/* ---- requests */
+/* ---- Receiving requests */
 
 static void on_request(void *worker, struct http_request *request)
 {
@@ -39,7 +42,9 @@ void api_handle(void *api, struct http_request *request)
     route_request(call);
 }
 
-/* If the client has hung up, its read is cancelled, but never its write. */
+/* Called by the HTTP server when the client of a waiting request has hung up, or when other clients
+ * need its connection.  Returns true if the request is being cancelled.  A hang-up cancels a read,
+ * but never a write. */
 static bool on_cancel(void *arg, struct http_request *request, enum http_cancel_reason why)
 {
     struct call *call = http_request_user(request);
@@ -65,7 +70,8 @@ static size_t on_error_headers(void *arg, bool secure, struct http_header *out, 
     return n;
 }
 
-/* The server's connections are divided among its threads. */
+/* Returns the HTTP settings that the client port and the probe port have in common.  Each HTTP
+ * thread gets an equal share of the connection limit. */
 static struct http_config listen_config(const struct worker *worker)
 {
     const struct api_config *config = &worker->api->config;
@@ -83,8 +89,8 @@ static struct http_config listen_config(const struct worker *worker)
         .write_timeout_ms = TCP_SILENCE_MS,
         .cancel = on_cancel,
         .error_headers = on_error_headers,
-        /* On the main loop, below the peers; on a worker, equal to the tasks that deliver
-         * results. */
+        /* Clients get the lowest priority.  On the node's loop, that lets Raft messages go first.
+         * On a worker thread, the tasks that deliver results have the same priority. */
         .priority = event_base_get_npriorities(worker->base) - 1,
     };
 }
@@ -110,7 +116,8 @@ enum err worker_listen(struct worker *worker, const struct worker *port_owner, c
                            message);
 }
 
-/* Their responses contain no client data. */
+/* Returns true if the probe port may serve the request.  That port has no authentication, so it
+ * serves only routes whose responses contain no client data. */
 static bool is_probe(const struct http_request *request)
 {
     static const char *const paths[] = { "/livez", "/readyz", "/leader", "/health", "/metrics" };
@@ -140,15 +147,16 @@ enum err worker_listen_probes(struct worker *worker, char *message)
     http.address = worker->api->config.probes_listen;
     http.body_max = 1;
     http.connections_max = PROBES_MAX;
-    /* Any client can occupy these connections, so the timeouts are short: a real probe arrives in
-     * one piece and is answered immediately. */
+    /* Anyone can open connections to this port and leave them idle, which would lock out the real
+     * probes.  So the timeouts are short: a real probe arrives in one piece and is answered at
+     * once. */
     http.evict_after_ms = PROBE_EVICT_AFTER_MS;
     http.headers_timeout_ms = http.idle_timeout_ms = PROBE_TIMEOUT_MS;
     return http_server_new(worker->base, &http, on_probe, reply_error_body, worker, &worker->probes,
                            message);
 }
 
-/* ---- a worker's thread */
+/* ---- Starting and stopping a worker's thread */
 
 static void *run_worker(void *arg)
 {
@@ -202,7 +210,8 @@ void worker_join(struct worker *worker)
 {
     if (worker->running) {
         task_outbox_put(&worker->from_main, &worker->end);
-        task_outbox_flush(&worker->from_main); /* after all earlier tasks */
+        /* The thread runs its tasks in order, so it delivers all earlier results before it ends. */
+        task_outbox_flush(&worker->from_main);
         pthread_join(worker->thread, NULL);
         worker->running = false;
         task_outbox_flush(&worker->to_main);
@@ -212,13 +221,15 @@ void worker_join(struct worker *worker)
     call_stop_streams(worker);
 }
 
-/* ---- setup and teardown */
+/* ---- Setup and teardown */
 
 static void on_refresh(int fd, short what, void *worker)
 {
     (void)fd, (void)what;
     worker_node_status(worker);
-    budgets_check(worker); /* the overdraft may be another thread's */
+    /* Another thread may have overdrawn a shared budget, while the calls that must end for it
+     * belong to this worker. */
+    budgets_check(worker);
 }
 
 static bool init_worker(struct worker *worker)
@@ -228,7 +239,9 @@ static bool init_worker(struct worker *worker)
     struct event_config *config = event_config_new();
     if (config == NULL)
         return false;
-    event_config_set_flag(config, EVENT_BASE_FLAG_EPOLL_USE_CHANGELIST); /* as for the main loop */
+    /* evhttp switches reading and writing on and off several times for each request.  The
+     * change list merges those switches, which saves epoll system calls. */
+    event_config_set_flag(config, EVENT_BASE_FLAG_EPOLL_USE_CHANGELIST);
     worker->base = event_base_new_with_config(config);
     event_config_free(config);
     if (worker->base == NULL || event_base_priority_init(worker->base, PRIORITIES) != 0)
@@ -249,7 +262,9 @@ bool worker_init(struct worker *worker, struct api *api, struct event_base *base
     TAILQ_INIT(&worker->calls);
     TAILQ_INIT(&worker->streams);
     worker->ops = memory_new_array(PROGRAM_OPS_MAX, sizeof *worker->ops);
-    worker_node_status(worker); /* immediately: there is no other thread yet */
+    /* Fill the cached status.  No worker thread runs yet, so the node answers before this call
+     * returns. */
+    worker_node_status(worker);
     if (base == NULL && !init_worker(worker))
         return false;
     worker->give_way = evtimer_new(worker->base, give_way, worker);

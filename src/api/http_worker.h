@@ -1,11 +1,12 @@
-/* http_worker.h - the API server and its HTTP workers.
+/* http_worker.h - the state of the API server (struct api) and of its HTTP workers.
  *
- * A worker is one HTTP event loop: the node's main loop, or a thread of its own (--http-threads).
- * It owns its connections, its calls and its counters, and all handlers run on its thread.
+ * A worker is one event loop that serves HTTP: either the node's main loop, or a thread of its own
+ * (--http-threads).  A worker owns its connections, the requests that arrive on them, and its
+ * counters.  The handlers of those requests run on the worker's thread.
  *
  * With --http-threads=2, workers[1] and workers[2] share the client port.  workers[0] runs on the
- * main loop, with the node, and serves only the raft port and the probe port.  Without threads it
- * serves all three. */
+ * main loop, with the node, and serves only the raft port and the probe port.  Without HTTP
+ * threads, workers[0] serves all three ports. */
 #ifndef API_HTTP_WORKER_H
 #define API_HTTP_WORKER_H
 
@@ -20,18 +21,21 @@
 struct call;
 struct route;
 
+/* The kinds of request for which the metrics keep separate latency histograms. */
 enum route_class { CLASS_READ, CLASS_WRITE, CLASS_LIST, CLASS_BATCH, CLASS_OTHER, ROUTE_CLASSES };
 
 enum { ROUTES_MAX = 64, STATUS_SLOTS = 24 };
 
-/* Responses by route and status.  Two rows more: for requests that match no route, and for etcd's
- * API. */
+/* A worker counts its responses by HTTP status, in one struct route_counts for each REST route.
+ * Two more rows follow those of the routes: ROW_NONE for requests that match no route, and ROW_ETCD
+ * for all of etcd's API. */
 enum { ROW_NONE, ROW_ETCD, OTHER_ROWS };
 struct route_counts {
     uint64_t by_status[STATUS_SLOTS];
 };
 
-/* Calls of one of etcd's methods, by gRPC or through the gateway. */
+/* The metrics of one method of etcd's API, whether it was called by gRPC or through the JSON
+ * gateway.  `handled` counts the completed calls by gRPC status code. */
 enum { METHODS_MAX = 64, GRPC_CODES = 17 };
 struct method_counts {
     uint64_t started, handled[GRPC_CODES];
@@ -40,7 +44,7 @@ struct method_counts {
 
 enum { ETAG_TEXT_MAX = 28 };
 
-/* The headers of one response, and the buffers for their values. */
+/* The headers of one response.  The values in `at` may point into the buffers that follow it. */
 struct reply_headers {
     struct http_header at[24];
     size_t n;
@@ -49,68 +53,94 @@ struct reply_headers {
         trace[TRACE_PARENT_SIZE + 1];
 };
 
-/* What clients share (client_budgets.h).  Connections and their buffers belong to src/http. */
+/* The resources that all clients share.  Each has a budget that keeps one client from using it up
+ * (client_budgets.h).  Connections and their buffers have budgets of their own, in src/http. */
 enum api_budget {
-    BUDGET_MEMORY, /* bytes that handlers hold: watchers, decoded requests, gathered results */
+    /* The bytes that handlers hold for watchers, decoded requests and gathered results. */
+    BUDGET_MEMORY,
     BUDGET_WATCHES,
-    BUDGET_READS, /* from here on held only until a deadline, so no call has to give way */
+    /* This budget and the following ones are held only until a request's deadline.  They free
+     * themselves, so no request is ever ended to make room in them. */
+    BUDGET_READS,
     BUDGET_WRITES,
     BUDGET_LOGINS,
     API_BUDGETS
 };
 
-/* Requests that a secure default refuses, and a flag allows. */
+/* The kinds of request that the default settings refuse for security, and that a flag can allow.
+ * The node logs a warning with that flag for each kind. */
 enum default_refusal { REFUSAL_BROWSER, REFUSAL_DISCOVERY, REFUSAL_MONITORING, DEFAULT_REFUSALS };
 
 struct worker {
     struct api *api;
-    bool has_thread; /* it has a thread of its own */
+    bool has_thread; /* False if the worker runs on the node's event loop. */
     struct event_base *base;
-    struct http_server *http;   /* NULL: no listener, only requests from api_handle */
-    struct http_server *probes; /* the plain port for probes; or NULL */
+    /* The server on the client port.  NULL if this worker does not listen there. */
+    struct http_server *http;
+    struct http_server *probes; /* The server on the plain port for health probes, or NULL. */
     bool stopping;
-    TAILQ_HEAD(call_list, call) calls; /* not answered yet */
-    struct call_list streams;          /* to be ended when the server stops (call_on_stop) */
-    struct event *give_way;            /* a timer, while a budget is overdrawn */
-    uint64_t written;                  /* the latest revision that a write in that API returned */
-    atomic_uint_fast64_t n_calls;      /* of `calls`; the main loop reads it, too */
+    TAILQ_HEAD(call_list, call) calls; /* The calls whose response has not begun yet. */
+    /* The calls with a streaming response, which must be ended at shutdown (call_on_stop). */
+    struct call_list streams;
+    /* A timer that runs while a shared budget is overdrawn.  It ends calls of the client that holds
+     * the most (give_way.c). */
+    struct event *give_way;
+    /* The highest revision that this worker has returned for a write in etcd's API.  Serializable
+     * reads wait for it, so that a client sees its own writes. */
+    uint64_t written;
+    /* The length of `calls`.  It is atomic because api_idle reads it on the node's thread. */
+    atomic_uint_fast64_t n_calls;
 
-    /* only with a thread */
+    /* The fields from here to `refresh` are used only if the worker has a thread of its own. */
     pthread_t thread;
     bool running;
     struct task_inbox inbox;
     struct task_outbox to_main;
-    struct task_outbox from_main; /* the loop's end: to `inbox` */
+    /* Collects the node's tasks for this worker's `inbox`.  Only the node's thread uses this
+     * outbox. */
+    struct task_outbox from_main;
     struct task stop, end;
-    struct event *refresh; /* a timer, for `node` */
+    struct event *refresh; /* A timer that keeps the cached status in `node` up to date. */
 
-    struct node_status node; /* for responses that no operation precedes */
+    /* A cached copy of the node's status, for the headers of responses that are sent without asking
+     * the node. */
+    struct node_status node;
     bool refreshing;
     struct reply_headers error_headers;
-    struct kv_op *ops; /* PROGRAM_OPS_MAX elements, scratch within one function */
+    /* Scratch space for PROGRAM_OPS_MAX key-value operations, to parse or decode a command.  All
+     * calls of the worker share it, so do not keep its content across callbacks. */
+    struct kv_op *ops;
     struct route_counts counts[ROUTES_MAX + 1];
     struct histogram latency[ROUTE_CLASSES];
     struct method_counts methods[METHODS_MAX];
     uint64_t errors[ERR_COUNT], rate_limited;
-    unsigned slow_requests; /* since the last one that was logged */
+    unsigned slow_requests; /* The number of slow requests since the last log line about them. */
     uint64_t slow_logged_ms;
-    uint64_t refusal_due_ms[DEFAULT_REFUSALS]; /* when the next may be logged */
+    /* For each kind of refusal, the earliest time at which its warning may be logged again. */
+    uint64_t refusal_due_ms[DEFAULT_REFUSALS];
 };
 
 struct api {
     struct api_config config;
     struct event_base *base;
-    struct node *node;        /* call.c alone uses it */
-    struct identity identity; /* the node's */
+    /* Only call.c submits requests to the node.  Other files use only its thread-safe getters. */
+    struct node *node;
+    struct identity identity; /* A copy of the node's identity, which any thread may read. */
     struct parameter_defaults defaults;
-    atomic_uint slow_ms; /* log requests that take this long; 0: none */
+    atomic_uint slow_ms; /* Requests that take at least this long are logged.  0 turns that off. */
     atomic_uint watch_progress_ms;
-    struct hasher *hasher; /* NULL until a password is hashed */
+    /* Hashes passwords in the background.  NULL until the first password is hashed. */
+    struct hasher *hasher;
     bool hasher_stopped;
     struct budget budgets[API_BUDGETS];
-    struct budget buffers;      /* of the connections of all workers */
-    struct {                    /* see "copying writes" in call.c */
-        struct call_list calls; /* only the first call of each client is ready or submitted */
+    /* The budget for the request and response buffers of all workers' connections. */
+    struct budget buffers;
+    /* Under a limit on bytes per second, each client's writes that copy stored values, such as
+     * reverts, run one at a time.  This is their queue (call.c). */
+    struct {
+        /* In order of arrival.  Only each client's first call may be in `due` or submitted. */
+        struct call_list calls;
+        /* The calls whose turn has come, linked by copying.next_due. */
         struct call *due;
         bool is_submitting;
     } copying;
@@ -118,29 +148,37 @@ struct api {
     struct unprotected_calls unprotected;
     uint64_t started_ms;
     bool stopping;
-    bool detached; /* from the node: no operation may begin any more */
+    /* Set by api_detach.  The node may have been freed, so nothing may be submitted to it any
+     * more. */
+    bool detached;
     const struct route *routes;
     size_t n_routes;
-    struct worker *workers; /* [0] on the node's loop, which also serves the raft port */
+    /* workers[0] runs on the node's event loop, and each of the others has a thread. */
+    struct worker *workers;
     unsigned n_workers;
-    struct task_inbox inbox; /* what workers send to the node's loop */
+    struct task_inbox inbox; /* Receives the tasks that worker threads send to the node's thread. */
 };
 
-/* On `base`, or with a thread of its own if that is NULL; does not listen or run yet.  False: out
- * of system resources. */
+/* Initialises a worker that runs on the event loop `base`.  If `base` is NULL, the worker gets its
+ * own loop, for a thread of its own.  The worker does not listen or run yet.  Returns false if the
+ * system is out of resources. */
 bool worker_init(struct worker *worker, struct api *api, struct event_base *base);
-/* Listens: at the server's address, or where `port_owner` does (NULL: none). */
+/* Makes the worker listen on the client port.  The first worker passes NULL as `port_owner`, and
+ * opens the port.  Later workers pass that first worker, and share its port. */
 MUST_CHECK enum err worker_listen(struct worker *worker, const struct worker *port_owner,
                                   char *message);
-/* Also listens for probes, without TLS. */
+/* Makes the worker listen on the port for health probes, which has no TLS. */
 MUST_CHECK enum err worker_listen_probes(struct worker *worker, char *message);
-bool worker_start(struct worker *worker); /* a worker's thread.  False: it could not be created */
-/* No new requests; ends idle connections and streams.  From the node's loop. */
+/* Starts the worker's thread, if it has one.  Returns false if the thread cannot be created. */
+bool worker_start(struct worker *worker);
+/* Makes the worker refuse new requests, and end its idle connections and streams.  Call only on the
+ * node's thread. */
 void worker_stop(struct worker *worker);
-/* Stops a worker's thread once it has answered all completed ops; from then on its calls belong to
- * the caller's thread. */
+/* Lets the worker's thread answer the requests that the node has completed, and then waits for the
+ * thread to exit.  From then on, the worker's remaining calls belong to the calling thread. */
 void worker_join(struct worker *worker);
-/* Answers open requests and closes the connections. */
+/* Fails the worker's open requests with ERR_SHUTTING_DOWN, closes its connections and frees its
+ * resources. */
 void worker_fini(struct worker *worker);
 
 #endif

@@ -1,6 +1,9 @@
-/* idempotency.c - reads a write's idempotency key, and takes the fingerprint of the request.
+/* idempotency.c - reads a write's Idempotency-Key header, and computes the request's fingerprint.
  *
- * The fingerprint is of the request and not of its command, which may hold random ids. */
+ * The state machine stores a write's result under its idempotency key, and returns that result to a
+ * retry.  The fingerprint lets it tell a retry from a different request that reuses the key.  It is
+ * a checksum of the HTTP request and not of the encoded command, because the command may contain
+ * random ids that differ in each attempt. */
 #include "call.h"
 
 static struct slice header(const struct call *call, const char *name)
@@ -9,8 +12,9 @@ static struct slice header(const struct call *call, const char *name)
     return text != NULL ? slice_text(text) : slice_of(NULL, 0);
 }
 
-/* The upper bits depend on the route alone.  So even a crafted collision cannot hand the result of
- * one route to the handler of another. */
+/* Returns a checksum of everything that decides what the request does.  Parameters that a retry may
+ * change, such as the timeout, are left out.  The upper 16 bits depend only on the route, so even a
+ * crafted collision cannot hand one route's stored result to another route's handler. */
 static uint64_t fingerprint(const struct call *call)
 {
     const uint64_t ignored = PARAMS_FORWARDED | PARAM_IDEMPOTENCY | PARAM_WAIT;

@@ -1,7 +1,9 @@
-/* lock_queue.c - a waiter's loop: find the predecessor, watch it, and look again when it changes.
+/* lock_queue.c - the steps of a client that waits for a lock (lock_queue.h has the idea).
  *
- * The watch begins right after the revision that was read, so no change is missed.  It also times
- * out regularly, to renew the lease and to check the deadline. */
+ * The waiter writes its key, and lists the lock's keys to find its predecessor, the key directly
+ * ahead of its own.  It watches that key, and lists the keys again when the key changes.  The watch
+ * starts right after the revision of the list, so no change is missed.  The watch also times out
+ * regularly, so that the waiter can renew its lease and check its deadline. */
 #include "lock_queue.h"
 
 #include <holdfast/arithmetic.h>
@@ -10,9 +12,14 @@
 
 enum {
     RENEWALS_PER_TTL = 3,
-    UNBOUND_POLL_MS = 1000,     /* no watch reports the end of an unbound predecessor's lease */
-    CLEANUP_MS = 60 * 1000,     /* cleanup runs in the background, and may outlast an election */
-    STOPPING_CLEANUP_MS = 1000, /* it delays the shutdown */
+    /* A key that was detached from its lease is not deleted when the lease ends, so no watch fires.
+     * The waiter behind such a key lists the queue again at this interval. */
+    UNBOUND_POLL_MS = 1000,
+    /* The timeout of a write that removes an abandoned key or lease.  No client waits for the
+     * write, so it may take long enough to outlast an election. */
+    CLEANUP_MS = 60 * 1000,
+    /* The timeout of such a write during shutdown, which has to wait for the write. */
+    STOPPING_CLEANUP_MS = 1000,
 };
 
 static void find_predecessor(struct call *call);
@@ -42,21 +49,26 @@ struct slice lock_queue_key(struct lock_waiter *waiter, uint64_t lease)
     return slice_of(waiter->name.data, waiter->name.size + lock_key_suffix(lease, waiter->suffix));
 }
 
-/* Follows every operation.  True: the wait has ended. */
+/* Call this after each completed op.  If the op failed or the request was cancelled, ends the wait
+ * by calling the waiter's `done`, and returns true.  ERR_COMPACTED is not a failure here, because
+ * the waiter just lists the queue again. */
 static bool is_interrupted(struct call *call)
 {
     struct lock_waiter *waiter = call->ctx;
     bool is_cancelled = call->op.cancelled || call->hung_up;
     if (!is_cancelled && (call->op.err == OK || call->op.err == ERR_COMPACTED))
         return false;
-    call->op.cancelled = false; /* the handler's cleanup must not be cancelled, too */
+    /* Reset the flag, or the node would also cancel the ops with which `done` cleans up. */
+    call->op.cancelled = false;
     waiter->done(call, is_cancelled ? LOCK_CANCELLED : LOCK_FAILED);
     return true;
 }
 
-/* ---- reading the queue */
+/* ---- Reading the queue */
 
-/* The lease that the key names exists (locks_only). */
+/* Returns true if a listed key is a candidate for this very lock.  The list has already dropped
+ * keys whose name is not that of an existing lease.  This also drops the keys of nested locks, such
+ * as jobs/x/LEASE, and ordinary data whose name only happens to be a short lease id. */
 static bool is_candidate(const struct lock_waiter *waiter, const struct kv_item *item)
 {
     size_t skip = waiter->prefix.size;
@@ -91,7 +103,7 @@ void lock_queue_scan(struct call *call, void (*visit)(struct lock_waiter *, cons
     call_list(call, &all, 0, on_listed);
 }
 
-/* ---- leaving */
+/* ---- Leaving the queue */
 
 static void on_left(struct call *call)
 {
@@ -111,7 +123,8 @@ static struct kv_op guard(struct slice key, enum kv_aspect aspect, enum kv_relat
                            .number = number };
 }
 
-/* Applies `op` only if the predecessor is still ahead. */
+/* Encodes a transaction that applies `op` only if the predecessor's key is still in the queue, with
+ * the same position and lease.  So `op` never runs once the waiter may hold the lock. */
 static struct blob *encode_if_waiting(const struct lock_waiter *waiter, struct kv_op op)
 {
     struct slice key = slice_of(waiter->predecessor->data, waiter->predecessor->size - 1);
@@ -137,7 +150,9 @@ void lock_queue_clean_up(struct call *call, struct blob *command)
         return;
     }
     struct call *cleanup = call_new(call->worker, NULL);
-    cleanup->op.credential.kind = CREDENTIAL_NODE; /* the client's may have been revoked */
+    /* Clean up with the node's own authority, because the client's credential may have been
+     * revoked. */
+    cleanup->op.credential.kind = CREDENTIAL_NODE;
     cleanup->parameters.timeout_ms = call->worker->stopping ? STOPPING_CLEANUP_MS : CLEANUP_MS;
     call_prepare(cleanup, OP_WRITE)->write =
         (struct write_op){ .command = command, .is_cleanup = true };
@@ -155,26 +170,33 @@ void lock_queue_abandon(struct call *call)
         guard(waiter->prefix, ASPECT_CREATE_REVISION, RELATION_GTE, waiter->position);
     is_first.scope = SCOPE_PREFIX;
     const struct kv_op unless_first[] = { is_first, dequeue };
-    if (waiter->written == waiter->position) /* this copy has created the key */
+    /* This call created the key.  The delete's condition fails if a retry has written the key
+     * since. */
+    if (waiter->written == waiter->position)
         lock_queue_clean_up(call, command_encode_program(&dequeue, 1));
     else if (waiter->counts_all_keys)
         lock_queue_clean_up(call, command_encode_txn(unless_first, 1, 0, 1));
-    else if (waiter->predecessor != NULL && !waiter->polls) /* or the lease expires instead */
+    /* A predecessor that is detached from its lease may have lost the lock although its key
+     * remains, so no transaction can check it.  In that case the waiter's key stays until its lease
+     * expires. */
+    else if (waiter->predecessor != NULL && !waiter->polls)
         lock_queue_clean_up(call, encode_if_waiting(waiter, dequeue));
 }
 
-/* ---- waiting */
+/* ---- Waiting for the predecessor */
 
 static void on_watched(struct call *call)
 {
     struct lock_waiter *waiter = call->ctx;
-    call->started_us = call_now_us(call); /* waiting does not count as a slow request */
+    /* Restart the request's clock, so that the wait is not logged as a slow request. */
+    call->started_us = call_now_us(call);
     if (call->op.watch.changes.size > 0 || call->op.err == ERR_COMPACTED || waiter->polls)
         waiter->needs_scan = true;
     if (waiter->ttl_ms == 0) {
         continue_waiting(call);
     } else if (!is_interrupted(call)) {
-        /* The renewal may outlast an election, but not the lease or the request. */
+        /* Give the renewal time to outlast an election, but no longer than the lease or the request
+         * lasts. */
         uint64_t now_ms = call_now_ms(call);
         uint64_t left_ms = excess(waiter->deadline_ms, now_ms);
         call->parameters.timeout_ms = (uint32_t)MIN(waiter->ttl_ms, left_ms + waiter->timeout_ms);
@@ -249,7 +271,7 @@ static void find_predecessor(struct call *call)
     lock_queue_scan(call, examine_key, on_scanned);
 }
 
-/* ---- entering */
+/* ---- Entering the queue */
 
 static void on_entered(struct call *call)
 {
@@ -263,9 +285,12 @@ static void on_entered(struct call *call)
         find_predecessor(call);
 }
 
-/* With REST the lease is new, so an existing key is this waiter's own, and keeps its position.
- * An etcd client chooses its lease id, so an existing key that is not bound to the lease may be
- * older than the lease.  That key is left alone, and the wait ends with LOCK_REMOVED. */
+/* The waiter's key may exist already.  With REST the node chose the lease, so the key comes from an
+ * earlier attempt of the same request.  It is overwritten, and keeps its position.
+ *
+ * An etcd client chooses its own lease id, so a key that is not attached to the lease may be older
+ * than the lease.  Two comparisons skip the write in that case, and the wait ends with
+ * LOCK_REMOVED. */
 void lock_queue_enter(struct call *call, struct slice value)
 {
     struct lock_waiter *waiter = call->ctx;

@@ -1,25 +1,29 @@
 /* lock_queue.h - waiting for a lock, for REST's /locks and for etcd's Lock and Election services.
  *
- * Each candidate has a key (lock_key.h), whose create revision is its position.  The oldest key is
- * the lock.  A waiter watches only its predecessor, so a release wakes one waiter:
+ * Each candidate for the lock `jobs` writes the key jobs/LEASE, named after its lease (lock_key.h).
+ * The key's create revision is its position in the queue, and the oldest key holds the lock.  A
+ * waiter watches only its predecessor, so a release wakes only one waiter:
  *
  *     key      create revision
  *     jobs/c   7                 holds the lock
  *     jobs/a   9                 watches jobs/c
  *     jobs/b   12                watches jobs/a
  *
- * If `a` gives up or its lease expires, `b` wakes up.  It is not first yet, so it reads the queue
- * again and watches jobs/c.  When jobs/c is deleted, nothing is ahead of `b`: it is its turn.
+ * If `a` gives up or its lease expires, `b` wakes up.  `b` is not first yet, so it reads the queue
+ * again and watches jobs/c.  When jobs/c is deleted, nothing is ahead of `b`, and `b` holds the
+ * lock.
  *
  * etcd's clients also wait for any other key under jobs/, such as data or a candidate for the lock
- * jobs/x.  REST does not.  Both count all candidates for `jobs`, so they exclude each other.
+ * jobs/x.  REST waiters ignore those keys.  Both kinds wait for all candidates for `jobs`, so they
+ * exclude each other.
  *
- * A put can *unbind* jobs/c from the lease c, and its client still believes that it holds the lock.
- * So for REST the key counts as long as that lease exists, whichever lease it is bound to.
+ * A plain put can detach jobs/c from the lease c, while its client still believes that it holds the
+ * lock.  So for REST, the key counts as long as the lease c exists, whichever lease the key is
+ * attached to.
  *
- * The copies of a retried request share one key, and any of them may have answered that it holds
- * the lock.  So a copy that gives up deletes the key only while a predecessor exists, or if no
- * other copy has ever written the key. */
+ * All attempts of a retried request share one key, and any of them may have told the client that it
+ * holds the lock.  So an attempt that gives up deletes the key only while a predecessor exists, or
+ * if no other attempt has written the key. */
 #ifndef API_LOCK_QUEUE_H
 #define API_LOCK_QUEUE_H
 
@@ -29,54 +33,80 @@
 
 enum lock_wait_result {
     LOCK_ACQUIRED,
-    LOCK_REMOVED,   /* the waiter's key is gone: at its deadline, with its lease, or by a delete */
-    LOCK_CANCELLED, /* the client has hung up (call->hung_up), or its connection is needed */
-    LOCK_FAILED,    /* see call->op.err */
+    /* The waiter's key is gone, because the wait timed out, the lease ended or a client deleted the
+     * key. */
+    LOCK_REMOVED,
+    /* The client has hung up (call->hung_up), or other clients need its connection. */
+    LOCK_CANCELLED,
+    LOCK_FAILED, /* A request to the node failed, with the error in call->op.err. */
 };
 
 struct lock_waiter {
-    /* set by the handler */
-    bool counts_all_keys; /* as etcd's clients do */
+    /* The handler sets this first group of fields before it calls lock_queue_enter. */
+    /* If true, every key under the lock's prefix counts as part of the queue, as etcd's clients
+     * expect.  Otherwise only the keys of candidates count. */
+    bool counts_all_keys;
     uint64_t lease;
-    uint64_t ttl_ms;      /* of the lease, to renew it while waiting; 0: the client renews it */
-    uint64_t deadline_ms; /* with `ttl_ms`: when to leave the queue */
-    uint32_t timeout_ms;  /* with `ttl_ms`: how long the request may take beyond that deadline */
+    /* The time to live of `lease`, if the node must renew the lease during the wait.  0 if the
+     * client renews the lease itself. */
+    uint64_t ttl_ms;
+    /* When the waiter gives up and leaves the queue.  Ignored if `ttl_ms` is 0. */
+    uint64_t deadline_ms;
+    /* How long the request may still take after `deadline_ms`.  Ignored if `ttl_ms` is 0. */
+    uint32_t timeout_ms;
     void (*done)(struct call *call, enum lock_wait_result result);
-    struct kv_page items; /* for its own use; freed with the waiter */
+    /* A buffer in which the handler may collect keys.  It is freed with the waiter. */
+    struct kv_page items;
 
-    /* set by the queue */
-    struct slice name, prefix, key; /* "jobs", "jobs/" and "jobs/a"; a NUL follows the key */
-    uint64_t position; /* the create revision of `key`, which a retry keeps; 0: not enqueued */
-    uint64_t written;  /* the revision at which this call wrote `key` */
-    struct watch_cursor watch; /* the handler may use it after `done` */
+    /* lock_queue.c sets this group of fields, and the handler may read them. */
+    /* For example "jobs", "jobs/" and "jobs/a".  All three share one buffer, which has a NUL after
+     * `key`. */
+    struct slice name, prefix, key;
+    /* The create revision of `key`, which a retry does not change.  0 until the waiter is in the
+     * queue. */
+    uint64_t position;
+    uint64_t written; /* The revision at which this call wrote `key`. */
+    /* The watch on the predecessor.  The handler may reuse it once `done` has been called. */
+    struct watch_cursor watch;
 
-    /* private */
+    /* Only lock_queue.c uses the remaining fields. */
     char *suffix;
     void (*visit)(struct lock_waiter *waiter, const struct kv_item *item);
     void (*scanned)(struct call *call);
-    bool found_own, found_predecessor; /* in the latest scan */
-    bool needs_scan;                   /* the predecessor has changed since */
-    bool polls;                        /* the predecessor is unbound */
-    struct blob *predecessor;          /* its key and a NUL; NULL: none is known */
+    /* Whether the latest listing of the queue had the waiter's own key, and a key ahead of it. */
+    bool found_own, found_predecessor;
+    bool needs_scan; /* True if the predecessor may have changed since the latest listing. */
+    /* True if the predecessor's key is detached from its lease.  The end of that lease then fires
+     * no watch, so the waiter polls. */
+    bool polls;
+    /* The predecessor's key followed by a NUL byte, or NULL if no predecessor is known. */
+    struct blob *predecessor;
     uint64_t predecessor_position, predecessor_lease;
 };
 
-/* Sets call->ctx to a zeroed struct of `size` bytes that begins with the waiter.  Copies `name`. */
+/* Allocates the handler's state as call->ctx, and returns it.  The state is a zeroed struct of
+ * `size` bytes whose first member is a struct lock_waiter.  The lock's `name` is copied. */
 void *lock_queue_new_waiter(struct call *call, size_t size, struct slice name);
-/* Builds the key of the candidate with `lease`, overwriting the waiter's key buffer. */
+/* Returns the key NAME/LEASE of the candidate with this lease.  The key is built in the waiter's
+ * only key buffer, so this overwrites the bytes of waiter->key. */
 struct slice lock_queue_key(struct lock_waiter *waiter, uint64_t lease);
-/* Visits the keys that count, without values, at one revision.  `finish` checks call->op.err. */
+/* Lists the lock's queue at one revision, and calls `visit` for each key, without its value.  Then
+ * calls `finish`, which must check call->op.err. */
 void lock_queue_scan(struct call *call, void (*visit)(struct lock_waiter *, const struct kv_item *),
                      void (*finish)(struct call *));
-/* Writes the waiter's key, waits for its turn, and calls `done`, once. */
+/* Writes the waiter's key with `value`, and waits until no key is ahead of it.  Calls the waiter's
+ * `done` exactly once, however the wait ends. */
 void lock_queue_enter(struct call *call, struct slice value);
-/* Deletes a candidate's key.  The result has `otherwise` if the key does not exist. */
+/* Deletes the key of the candidate with this lease.  If the key does not exist, `finish` finds
+ * `otherwise` set in the write's result. */
 void lock_queue_remove(struct call *call, uint64_t lease, void (*finish)(struct call *));
 
-/* Cleanup for a call that is ending.  Runs in the background, even while the node stops. */
-/* Deletes the waiter's key, unless another copy may need it. */
+/* Deletes the key of a waiter whose call is ending, in the background.  Keeps the key if another
+ * attempt of the same request may hold the lock with it. */
 void lock_queue_abandon(struct call *call);
-/* Takes the reference. */
+/* Submits a write that cleans up after a call, such as ending its lease, and does not wait for the
+ * result.  The write is accepted even while the node stops.  Takes over the caller's reference to
+ * `command`. */
 void lock_queue_clean_up(struct call *call, struct blob *command);
 
 #endif

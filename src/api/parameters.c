@@ -1,5 +1,8 @@
-/* parameters.c - parses and validates query parameters and conditional headers.  One table gives
- * each parameter's name, bit and parser; a route accepts only the bits that it lists. */
+/* parameters.c - parses and validates query parameters, and the headers If-Match and If-None-Match.
+ *
+ * One table gives each parameter's name, its PARAM_ bit, its parser and its field in struct
+ * parameters.  A route lists the bits that it accepts.  Any other parameter is an error, so a typo
+ * is never silently ignored. */
 #include "parameters.h"
 
 #include <holdfast/pattern.h>
@@ -8,13 +11,14 @@
 const char *const consistency_names[] = { "linearizable", "lease", "stale", "serializable",
                                           "available" };
 
-/* One parameter that is being read. */
+/* The argument of each parser below: the query parameter that is being parsed, and where its value
+ * goes. */
 struct reading {
     const char *name;
     struct slice value;
     const struct parameter_defaults *defaults;
     struct parameters *out;
-    void *to; /* its member of `out` */
+    void *to; /* Points to the field of `out` that receives the value. */
     struct problem *problem;
     bool is_put;
 };
@@ -35,7 +39,8 @@ static bool read_flag(const struct reading *r)
            fail_invalid(r, "1 or 0 (no value means 1)");
 }
 
-/* Keys, prefixes and bounds; only a key must not be empty. */
+/* Parses a key, a prefix or a bound of a range, which may be any bytes up to KEY_SIZE_MAX.  An
+ * empty value is accepted here, and read_key rejects it for keys. */
 static bool read_bytes(const struct reading *r)
 {
     if (r->value.size > KEY_SIZE_MAX)
@@ -77,7 +82,8 @@ static bool read_timeout(const struct reading *r)
     uint64_t ms;
     if (!text_read_duration(r->value, &ms) || ms == 0)
         return fail_invalid(r, "a duration such as 500ms or 30s");
-    /* Not an error, because a client cannot know each node's maximum. */
+    /* A timeout above the maximum is reduced and not refused, because a client cannot know each
+     * node's maximum. */
     uint32_t max_ms = r->defaults->timeout_max_ms;
     r->out->timeout_ms = ms < max_ms ? (uint32_t)ms : max_ms;
     return true;
@@ -89,7 +95,8 @@ static bool read_duration(const struct reading *r)
            fail_invalid(r, "a duration such as 500ms or 30s");
 }
 
-/* Between two responses, or until the only one. */
+/* Parses ?heartbeat= and ?wait=.  Both say how long the server may stay silent while nothing
+ * happens. */
 static bool read_wait(const struct reading *r)
 {
     uint64_t ms;
@@ -252,7 +259,8 @@ const char *parameters_name(uint64_t bit)
     return NULL;
 }
 
-/* Rejects invalid combinations of parameters. */
+/* Rejects parameters that contradict each other, and fills in the values that one parameter implies
+ * for another. */
 static bool check_combination(struct parameters *o, struct problem *problem)
 {
     if (o->given & PARAM_MAX_STALE) {
@@ -266,7 +274,9 @@ static bool check_combination(struct parameters *o, struct problem *problem)
                            "parameters \"ttl\" and \"lease\" cannot be combined");
     if ((o->given & PARAMS_PAST) == PARAMS_PAST)
         return problem_invalid(problem, "parameters \"at\" and \"revision\" cannot be combined");
-    /* This node may lag, so it cannot know that a revision is in the future. */
+    /* A stale read may reach a node that lags, which must not report a recent revision as being in
+     * the future.  So treat ?at=REVISION like ?revision=, which waits until the node has that
+     * revision. */
     if (o->at.kind == WHEN_REVISION && o->consistency == CONSISTENCY_STALE)
         o->revision = o->at.value;
     if (o->count_only && (o->given & PARAM_CURSOR))
@@ -315,9 +325,10 @@ uint64_t parameters_checksum(const struct http_request *request, uint64_t bits)
     return sum;
 }
 
-/* ---- conditions */
+/* ---- The condition of a write */
 
-/* If-Match syntax: an ETag, or *. */
+/* Parses the value of If-Match into the condition of `op`.  The value is * (the key must exist), or
+ * one ETag such as "58" or "58-raw". */
 static bool read_if_match(struct slice text, struct kv_op *op, struct problem *problem)
 {
     const char *bytes = text.data;
@@ -358,7 +369,8 @@ bool parameters_condition(const struct http_request *request, const struct param
                                "If-None-Match: * means that the key must not exist",
                                "If-None-Match is %s; on a write it must be *",
                                problem_quote(slice_text(if_none_match)).text);
-        found[n++].condition = CONDITION_REVISION; /* revision 0: absent */
+        /* The expected revision stays 0, which means that the key must not exist. */
+        found[n++].condition = CONDITION_REVISION;
     }
     if (parameters->given & PARAM_IF_REVISION) {
         found[n].condition = CONDITION_REVISION;

@@ -1,4 +1,5 @@
-/* parameters.h - query parameters and conditional headers, from text to values. */
+/* parameters.h - parses a request's query parameters into a struct parameters, and the conditions
+ * of a write from its headers.  holdfast-api(7) says what each parameter means. */
 #ifndef API_PARAMETERS_H
 #define API_PARAMETERS_H
 
@@ -7,7 +8,8 @@
 #include <holdfast/http.h>
 #include <holdfast/node.h>
 
-/* Each parameter is a bit; a route names those that it takes.  An enum would hold only 31. */
+/* Each query parameter has one bit, and each route lists the bits that it accepts.  The bits are
+ * macros because an enum could hold only 31 of them. */
 #define PARAM_TIMEOUT (UINT64_C(1) << 0)
 #define PARAM_REDIRECT (UINT64_C(1) << 1)
 #define PARAM_CONSISTENCY (UINT64_C(1) << 2)
@@ -34,10 +36,12 @@
 #define PARAM_LEASE (UINT64_C(1) << 23)
 #define PARAM_REVISION (UINT64_C(1) << 24)
 #define PARAM_INITIAL (UINT64_C(1) << 25)
-#define PARAM_IDEMPOTENCY (UINT64_C(1) << 26) /* idempotency_window, and an Idempotency-Key */
+/* A route with this bit accepts ?idempotency_window= and the Idempotency-Key header. */
+#define PARAM_IDEMPOTENCY (UINT64_C(1) << 26)
 #define PARAM_AT (UINT64_C(1) << 27)
 #define PARAM_SERIALIZABLE (UINT64_C(1) << 28)
-#define PARAM_EXCLUDE (UINT64_C(1) << 29) /* may be repeated: see http_request_query_has */
+/* ?exclude= may be repeated, so it has no field.  Handlers query it with http_request_query_has. */
+#define PARAM_EXCLUDE (UINT64_C(1) << 29)
 #define PARAM_TIMELINE (UINT64_C(1) << 30)
 #define PARAM_DELIMITER (UINT64_C(1) << 31)
 #define PARAM_MATCH (UINT64_C(1) << 32)
@@ -55,53 +59,65 @@
      PARAM_HEARTBEAT | PARAM_WAIT | PARAM_INITIAL | PARAM_KEYS_ONLY | PARAM_TIMELINE | PARAM_MATCH)
 
 struct parameter_defaults {
-    atomic_uint timeout_ms, timeout_max_ms; /* may change while other threads read them */
+    /* These are atomic because a reload may change them while HTTP threads read them. */
+    atomic_uint timeout_ms, timeout_max_ms;
     bool redirect;
     atomic_uint idempotency_window_ms;
 };
 
 struct parameters {
-    uint64_t given; /* parameter bits */
+    uint64_t given; /* The PARAM_ bits of the parameters that the request contains. */
     uint32_t timeout_ms;
     bool redirect, raw, keys_only, count_only, descending, verbose, force, serializable;
     enum consistency consistency;
-    uint64_t max_stale_ms; /* UINT64_MAX: any age */
+    uint64_t max_stale_ms; /* UINT64_MAX, the default, lets a stale read return data of any age. */
     uint64_t min_revision;
     uint64_t if_revision;
-    uint64_t ttl_ms, lease;                       /* 0: not given */
-    struct slice key, prefix, start, end, cursor; /* borrowed from the request */
-    struct slice delimiter, match;                /* the same; size 0: not given */
+    uint64_t ttl_ms, lease; /* Each is 0 if the request does not give it. */
+    /* These point into the HTTP request, and are valid only until the response begins. */
+    struct slice key, prefix, start, end, cursor;
+    /* These also point into the HTTP request.  Each is empty if not given. */
+    struct slice delimiter, match;
     uint32_t limit;
     uint64_t from_revision, timeline;
-    uint64_t revision; /* of the state that is read; 0: the latest */
-    struct when at;    /* the same; call_prepare passes it on */
+    uint64_t revision; /* The revision at which to read, or 0 for the latest. */
+    /* The value of ?at=, which names the revision to read by its number, time or age.  call_prepare
+     * copies it into each request to the node. */
+    struct when at;
     bool previous, initial;
-    bool keep_ttl; /* ttl=keep, on a PUT */
+    bool keep_ttl; /* True for a PUT with ?ttl=keep, which leaves the key's lease unchanged. */
     uint32_t heartbeat_ms, wait_ms;
     uint64_t idempotency_window_ms;
 };
 
-/* Parses the request's query.  False: an unknown parameter, an invalid value, or two that
+/* Parses the request's query into `out`.  `accepted` has the PARAM_ bits that the route allows.
+ * Returns false, with the error in `problem`, if a parameter is unknown or invalid, or if two
  * contradict each other. */
 bool parameters_parse(const struct http_request *request, uint64_t accepted,
                       const struct parameter_defaults *defaults, struct parameters *out,
                       struct problem *problem);
 
-bool parameters_read_ttl(struct slice text, uint64_t *ms); /* within the limits of a lease */
+/* Parses a duration such as "30s".  Returns false if it is malformed, or too short or too long for
+ * a lease. */
+bool parameters_read_ttl(struct slice text, uint64_t *ms);
 
-/* An ETag is a revision in double quotes.  Where one URL has two forms, the raw one's ends so. */
+/* An ETag is a revision in double quotes, such as "58".  If the Accept header has chosen the raw
+ * value instead of JSON, the ETag ends with this suffix, so that the two forms have different
+ * ETags. */
 #define ETAG_RAW_END "-raw\""
 
-/* The condition of a write, from If-Match, If-None-Match and ?if_revision; at most one of a kind,
- * and all that are given must agree. */
+/* Sets the condition of the write `op` from If-Match, If-None-Match and ?if_revision=.  Returns
+ * false, with the error in `problem`, if one is malformed, or if several are given and differ. */
 bool parameters_condition(const struct http_request *request, const struct parameters *parameters,
                           struct kv_op *op, struct problem *problem);
 
-/* A checksum of the values of the parameters in `bits`, independent of their order. */
+/* Returns a checksum of those query parameters whose PARAM_ bit is in `bits`.  Their order in the
+ * URL does not affect the checksum. */
 uint64_t parameters_checksum(const struct http_request *request, uint64_t bits);
 
-extern const char *const consistency_names[]; /* by enum consistency */
-/* The name of one parameter bit; NULL if unknown. */
+/* The name of each value of enum consistency, as clients write it. */
+extern const char *const consistency_names[];
+/* Returns the name of the query parameter with this PARAM_ bit, or NULL if there is none. */
 const char *parameters_name(uint64_t bit);
 
 #endif

@@ -1,4 +1,5 @@
-/* problem.c - error messages for requests.  respond.c turns them into HTTP responses. */
+/* problem.c - builds the messages of the errors in clients' requests.  respond.c turns them into
+ * HTTP responses. */
 #include "problem.h"
 
 #include <holdfast/limits.h>
@@ -25,7 +26,9 @@ struct problem_quote problem_quote(struct slice bytes)
 
     quote.text[used++] = '"';
     for (size_t i = 0; i < bytes.size; i++) {
-        if (used + 4 + sizeof "\"..." > sizeof quote.text) { /* space for \xNN and the end */
+        /* Truncate here if the buffer has no room for one more escape (\xNN) and the closing
+         * text. */
+        if (used + 4 + sizeof "\"..." > sizeof quote.text) {
             memcpy(quote.text + used, "...", 3);
             used += 3;
             break;

@@ -18,7 +18,8 @@ const int reply_statuses[STATUS_SLOTS] = {
     410, 411, 412, 413, 414, 415, 422, 429, 500, 503, 504,
 };
 
-/* At most one line per second, with the number of slow requests that it covers. */
+/* Counts a slow request, and logs it unless the worker has logged one within the last second.  The
+ * log line says how many slow requests there were since the previous line. */
 static void log_slow(struct call *call, int status, uint64_t took_us)
 {
     struct worker *worker = call->worker;
@@ -104,8 +105,11 @@ const char *call_etag(const struct call *call, char out[ETAG_TEXT_MAX])
     return out;
 }
 
-/* No cache may keep a response.  It depends on the credential, a time to live runs out without a
- * new ETag, a rebuilt cluster issues the same ETags again, and browsers keep a 410 for ever. */
+/* Adds the headers that control caches, cookies and cross-origin access (CORS).
+ *
+ * No cache may store a response, for four reasons.  The response depends on the client's
+ * credential.  A key's time to live runs out without changing its ETag.  A rebuilt cluster issues
+ * the same ETags again.  And browsers would keep a 410 for ever. */
 static void add_browser_headers(const struct call *call, int status, struct reply_headers *h)
 {
     if (http_request_method(call->http) & (HTTP_GET | HTTP_HEAD))
@@ -119,7 +123,10 @@ static void add_browser_headers(const struct call *call, int status, struct repl
     add(h, "Access-Control-Expose-Headers", "*");
     if (call->allows_cookie)
         add(h, "Access-Control-Allow-Credentials", "true");
-    if (status == 204) { /* "*" excludes Authorization, and with a cookie everything */
+    /* A 204 answers a CORS preflight.  Browsers do not let the wildcard "*" cover Authorization,
+     * and ignore the wildcard altogether in a request with cookies.  So list the headers and the
+     * method that those requests need. */
+    if (status == 204) {
         add(h, "Access-Control-Allow-Methods", call->allows_cookie ? "DELETE" : "*");
         add(h, "Access-Control-Allow-Headers", "*, Authorization, Last-Event-ID");
     }
@@ -163,7 +170,8 @@ static void add_call_headers(const struct call *call, int status, struct reply_h
             digits_of(call->retry_after_s > 0 ? call->retry_after_s : 1, h->retry_after));
 }
 
-/* Sends an error instead of a response that exceeds the memory limit. */
+/* Sends ERR_OVERLOADED in place of a response that does not fit into the memory limit for responses
+ * in flight. */
 static void fail_memory_limit(struct call *call)
 {
     struct problem problem;
@@ -190,7 +198,8 @@ void call_record_response(struct call *call, int status, uint64_t size)
 static void make_headers(struct call *call, int status, struct reply_headers *headers)
 {
     headers->n = 0;
-    if (call->dialect == NULL || status == 200) /* etcd's errors reveal nothing */
+    /* Errors of etcd's API omit the common headers, so they reveal nothing about the cluster. */
+    if (call->dialect == NULL || status == 200)
         reply_common_headers(call->worker, call->is_secure, call_node(call), headers);
     add_call_headers(call, status, headers);
     add_browser_headers(call, status, headers);
@@ -220,7 +229,9 @@ struct http_stream *call_reply_stream(struct call *call, const char *content_typ
     for (size_t i = 0; i < n_more; i++)
         add(&headers, more[i].name, more[i].value);
     if (size == HTTP_STREAM_LIVE)
-        add(&headers, "X-Accel-Buffering", "no"); /* disables proxy buffering */
+        /* Tell a proxy such as nginx to pass on each part at once, instead of buffering the
+         * stream. */
+        add(&headers, "X-Accel-Buffering", "no");
     call_record_response(call, 200, size);
     return http_reply_stream(call_take_request(call), content_type, headers.at, headers.n, size,
                              events);
@@ -246,7 +257,7 @@ void call_reply_object(struct call *call, int status, struct json *out)
     call_reply_json(call, status, out);
 }
 
-/* ---- errors */
+/* ---- Error responses */
 
 static const char GENERAL_HINT[] = "see holdfast-api(7)";
 static const char *const hints[ERR_COUNT] = {
@@ -290,13 +301,15 @@ static const char *const hints[ERR_COUNT] = {
     [ERR_INTERNAL] = "see the node's log",
 };
 
-/* Internal errors are reported to clients as ERR_INTERNAL. */
+/* Returns the error code that a client sees.  All codes from ERR_INTERNAL on are internal, and are
+ * reported as ERR_INTERNAL. */
 static enum err public_err(enum err err)
 {
     return err >= ERR_INTERNAL ? ERR_INTERNAL : err;
 }
 
-/* The problem's own hint, or else the usual one for its error. */
+/* Returns the problem's own hint if it has one, and otherwise a default hint.  `has_key` says
+ * whether the request had an Idempotency-Key, which makes a retry safe after an unknown outcome. */
 static const char *hint_of(const struct problem *problem, enum outcome outcome, bool has_key)
 {
     const char *usual = hints[public_err(problem->err)];
@@ -348,8 +361,9 @@ static void write_error(struct json *out, const char *code, const char *message,
     json_close(out, '}');
 }
 
-/* A browser's EventSource never reconnects after a status other than 200.  So an error that may
- * pass is a stream with only its last event.  Metrics and the audit log get the real status. */
+/* Reports a temporary error to a browser's EventSource.  An EventSource never reconnects after a
+ * status other than 200, so the error is sent with status 200, as the only event of a stream.  The
+ * metrics and the audit log still get the real status. */
 static void fail_event_source(struct call *call, enum err err, struct json *error)
 {
     struct reply_headers headers;
@@ -374,7 +388,8 @@ void call_fail_with(struct call *call, const struct failure *failure)
         return;
     }
     json_init(&out);
-    /* Without a key, retrying a write is not safe while the first one may still be applied. */
+    /* If a write's outcome is unknown, the write may still be applied.  A retry is then safe only
+     * with an idempotency key. */
     bool has_key = call->idempotency.key.size > 0;
     write_error(&out, err_name(err), problem->message, hint_of(problem, failure->outcome, has_key),
                 err_retryable(err) && !failure->is_final &&
@@ -434,8 +449,10 @@ void call_fail_err(struct call *call, enum err err, const char *message)
     call_reject(call, err, "", "%s", message);
 }
 
-/* Locates an operation in the request: `"then", operation 2: `.  A comparison has no number: a
- * request may have written several as one. */
+/* Records in `failure` which operation of a batch or transaction failed, given its index in the
+ * command.  Also writes the start of the error message to `where`, such as `"then", operation 2: `.
+ * A failed comparison gets no number, because one comparison in the JSON may have become several in
+ * the command. */
 static void find_operation(const struct call *call, const struct command *command, uint32_t index,
                            struct failure *failure, char where[40])
 {
@@ -453,8 +470,8 @@ static void find_operation(const struct call *call, const struct command *comman
         snprintf(where, 40, "operation %u: ", failure->operation);
 }
 
-/* Reports a command that the state machine refused, with the failed operation and the key's
- * state. */
+/* Sends the error for a write that the state machine refused, for example because its condition
+ * failed.  The error names the failed operation and the state of its key. */
 static void fail_result(struct call *call)
 {
     const struct command_result *result = call->op.write.result;
@@ -512,7 +529,8 @@ static void fail_result(struct call *call)
     call_fail_with(call, &failure);
 }
 
-/* For ERR_NO_SPACE: only a refusal by the quota has a result. */
+/* After ERR_NO_SPACE, returns true if the cause was --quota and not a full disk.  Only a write that
+ * the quota refused has a result. */
 static bool exceeds_quota(const struct op *op)
 {
     return op_write_result(op) != NULL;
@@ -551,7 +569,8 @@ void call_explain_no_space(const struct call *call, struct problem *problem)
     else if (status->role == RAFT_LEADER && status->shortage != SHORTAGE_BLOCKS)
         problem_set(problem, ERR_NO_SPACE, shortage_advice(status->shortage),
                     "the storage is full: on this node, %s", shortage_cause(status->shortage));
-    else if (only_deletes(call)) /* the usual hint would say that deletes still work */
+    /* The default hint says that deletes still work, which would be wrong for a refused delete. */
+    else if (only_deletes(call))
         problem_set(problem, ERR_NO_SPACE,
                     "free disk space, or start the members that are down; to see which nodes lack "
                     "space: holdfast doctor",
@@ -562,7 +581,8 @@ void call_explain_no_space(const struct call *call, struct problem *problem)
                     "the storage is full: too few members have disk space for this write");
 }
 
-/* 307, to the same target at the leader, without the parameter that brought us here. */
+/* Answers 307 with the request's own URL at the leader's address.  The query parameter `redirect`
+ * is left out of the new URL. */
 static void redirect_to_leader(struct call *call)
 {
     struct slice target = http_request_target(call->http);
@@ -614,7 +634,8 @@ void call_fail_op(struct call *call)
         call_explain_no_space(call, &problem);
         failure.is_final = exceeds_quota(op);
     }
-    /* Here the cause is a lack of space.  The limit on the number of keys ends in fail_result. */
+    /* ERR_KEYS_FULL has two causes.  Here the storage had no space for the stored response.  The
+     * other cause, too many idempotency keys, is reported by fail_result. */
     if (op->err == ERR_KEYS_FULL)
         problem_set(&problem, op->err,
                     "send the request without its Idempotency-Key, unless an earlier copy may "
@@ -631,15 +652,18 @@ void call_fail_op(struct call *call)
                     "use the root token; if there is none, restart this node with "
                     "--root-token-file=FILE",
                     "this node has no leader, and may be too far behind to verify this identity");
-    /* Unlike an election, such an obstacle may need an operator, and it stops stale reads too. */
+    /* A fault of this node, such as a damaged state, also shows as ERR_NO_LEADER.  Report the fault
+     * itself: unlike an election it may need an operator, and it stops stale reads too. */
     if (op->err == ERR_NO_LEADER && fault != NULL && fault->refusal == op->err)
         problem_set(&problem, op->err,
                     "ask another node; holdfast doctor and this node's log say what to do", "%s",
                     fault->why);
+    /* A write's outcome also becomes unknown before its timeout if the leader changes.  The
+     * clocks are rounded to milliseconds, so only a clearly shorter wait shows that. */
     uint64_t waited_ms = (call_now_us(call) - call->started_us) / 1000;
     if (op->err == ERR_TIMEOUT && op_is_write(op) && op->outcome == OUTCOME_UNKNOWN)
         problem_set(&problem, op->err, "",
-                    waited_ms + 2 < call->parameters.timeout_ms /* clocks are rounded */
+                    waited_ms + 2 < call->parameters.timeout_ms
                         ? "the leader changed before the write was confirmed; it may still be "
                           "applied"
                         : "the write was not confirmed in %ums; it may still be applied",

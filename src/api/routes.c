@@ -7,15 +7,16 @@
 
 enum { READ_METHODS = HTTP_GET | HTTP_HEAD };
 
-/* The last word of a row is the required permission (call.h).  The compiler rejects a row without a
- * valid word. */
+/* Makes one row of the route table.  `needs` is the permission that the route requires: a value of
+ * enum route_needs without its prefix.  So a row that forgets the permission does not compile. */
 #define ROUTE(methods, path, prefix, label, class, parameters, handle, needs)                      \
     {                                                                                              \
         methods, path, prefix, label, CLASS_##class, parameters, handle, NEEDS_##needs             \
     }
 
 static const struct route table[] = {
-    /* keys; the most frequent first */
+    /* The routes for keys.  find_route searches the table in order, so the most frequent come
+     * first. */
     ROUTE(READ_METHODS, "/kv/", true, "GET /kv/{key}", READ, PARAMS_READ | PARAM_RAW | PARAMS_PAST,
           kv_get, KEYS),
     ROUTE(HTTP_PUT, "/kv/", true, "PUT /kv/{key}", WRITE,
@@ -60,7 +61,7 @@ static const struct route table[] = {
           PARAM_TIMEOUT | PARAM_TTL | PARAM_WAIT | PARAM_IDEMPOTENCY, lock_take, KEYS),
     ROUTE(HTTP_DELETE, "/locks/", true, "DELETE /locks/{lock}", WRITE,
           PARAM_TIMEOUT | PARAM_LEASE | PARAM_IDEMPOTENCY, lock_release, KEYS),
-    /* the node and the cluster */
+    /* The routes that administer the cluster and this node. */
     ROUTE(READ_METHODS, "/cluster/info", false, "GET /cluster/info", OTHER, PARAM_TIMEOUT,
           cluster_info, IDENTITY),
     ROUTE(READ_METHODS, "/cluster/members", false, "GET /cluster/members", OTHER, PARAM_TIMEOUT,
@@ -81,7 +82,7 @@ static const struct route table[] = {
     ROUTE(HTTP_POST, "/defrag", false, "POST /defrag", OTHER, PARAM_TIMEOUT | PARAM_CONSISTENCY,
           defrag_post, OPERATE),
     ROUTE(HTTP_POST, "/import", false, "POST /import", OTHER, PARAMS_WRITE, import_post, OPERATE),
-    /* roles and tokens */
+    /* The routes for roles and tokens. */
     ROUTE(READ_METHODS, "/auth/whoami", false, "GET /auth/whoami", OTHER, PARAMS_READ,
           tokens_whoami, IDENTITY),
     ROUTE(READ_METHODS, "/auth/roles", false, "GET /auth/roles", OTHER, PARAMS_READ, roles_list,
@@ -98,6 +99,7 @@ static const struct route table[] = {
           AUTH),
     ROUTE(HTTP_DELETE, "/auth/tokens/", true, "DELETE /auth/tokens/{token}", OTHER, PARAMS_WRITE,
           tokens_delete, AUTH),
+    /* The routes for monitoring, the web console and other services of this node. */
     ROUTE(READ_METHODS, "/status", false, "GET /status", OTHER, 0, info_status, IDENTITY),
     ROUTE(READ_METHODS, "/stats", false, "GET /stats", OTHER, 0, stats_get, IDENTITY),
     ROUTE(READ_METHODS, "/metrics", false, "GET /metrics", OTHER, 0, metrics_get, IDENTITY),
@@ -132,8 +134,9 @@ const struct route *routes_all(size_t *n)
     return table;
 }
 
-/* The raft port does not authenticate clients.  So it serves only its own routes, and the request
- * to join. */
+/* Returns whether the route is available on the port at which the request arrived.  The raft port
+ * does not check client credentials.  So it serves only the routes for other nodes, and the request
+ * to join the cluster. */
 static bool is_served(const struct route *route, bool on_raft_port)
 {
     if (route->needs == NEEDS_PEER)
@@ -148,19 +151,23 @@ static bool path_matches(const struct route *route, struct slice path, bool from
            (route->prefix ? slice_has_prefix(path, own) : slice_equal(path, own));
 }
 
-/* ---- no such route */
+/* ---- Requests that match no route */
 
-enum { NEAR_MAX = 16 }; /* longer words are not compared */
+enum { NEAR_MAX = 16 }; /* Typos are only looked for in paths of up to this many bytes. */
 
-/* The route whose path looks most like this one, or NULL. */
+/* Returns the route whose path is most similar to `path`, for the hint "did you mean ...?".
+ * Returns NULL if no route is similar enough. */
 static const struct route *nearest_route(struct slice path)
 {
     const struct route *near = NULL;
-    size_t best_distance = 3; /* at most two typos */
+    /* A route that is three or more edits away does not count as a typo. */
+    size_t best_distance = 3;
 
     for (size_t i = 0; i < ROUTES; i++) {
         struct slice own = slice_text(table[i].path), asked = path;
-        if (table[i].prefix) { /* compare up to the slash after the first word */
+        /* A prefix route such as "/kv/" is compared only with the first segment of `path`,
+         * including its closing slash. */
+        if (table[i].prefix) {
             const char *bytes = path.data;
             const char *slash = path.size > 1 ? memchr(bytes + 1, '/', path.size - 1) : NULL;
             if (slash == NULL)
@@ -179,7 +186,7 @@ static const struct route *nearest_route(struct slice path)
     return near;
 }
 
-/* Answers 404 or 405. */
+/* Answers 405 if the path has routes for other methods, and otherwise 404. */
 static void refuse_route(struct call *call, enum http_method method, struct slice path)
 {
     static const struct {
@@ -217,7 +224,7 @@ static void refuse_route(struct call *call, enum http_method method, struct slic
                 problem_quote(path).text, used);
 }
 
-/* ---- the request's route */
+/* ---- Finding and checking the request's route */
 
 static const struct route *find_route(struct http_request *request, bool from_node)
 {
@@ -229,8 +236,10 @@ static const struct route *find_route(struct http_request *request, bool from_no
     return NULL;
 }
 
-/* See struct browser_headers.  etcd's methods use POST, which browsers always send with Origin.
- * Monitoring shows no stored data, and may know the node by any name. */
+/* Returns true if a hostile web page gains nothing from this request as long as it has no Origin
+ * header.  There are three such cases.  etcd's methods use POST, to which browsers always add
+ * Origin.  The monitoring routes show no stored data, so they may be reached under any host name.
+ * And a page cannot supply a required token. */
 static bool needs_origin(const struct call *call)
 {
     const struct route *route = call->route;
@@ -241,7 +250,8 @@ static bool needs_origin(const struct call *call)
             http_request_certificate(call->http) == NULL);
 }
 
-/* A browser request must come from a page that is allowed to use this node. */
+/* Returns false, with the error in `problem`, if the request comes from a web page that may not use
+ * this node.  For an allowed origin, sets call->origin, so that the response gets CORS headers. */
 static bool check_origin(struct call *call, struct problem *problem)
 {
     const struct browser_rules *rules = &call->worker->api->browsers;
@@ -265,14 +275,15 @@ static bool check_origin(struct call *call, struct problem *problem)
     return false;
 }
 
-/* Whether this is a CORS preflight request from an allowed origin. */
 static bool is_preflight(const struct call *call)
 {
     return call->origin != NULL && http_request_method(call->http) == HTTP_OTHER &&
            http_request_header(call->http, "Access-Control-Request-Method") != NULL;
 }
 
-/* The default deadline is a floor: slow disks and long distances extend it. */
+/* Runs the route's handler.  If the request has no ?timeout=, first raises the default timeout to
+ * the time that the node's measured disk and network latencies require, up to the maximum
+ * timeout. */
 static void dispatch_with_deadline(struct call *call)
 {
     const struct api *api = call->worker->api;

@@ -1,5 +1,7 @@
-/* task_queue.c - passes tasks between event loops, in batches: a job queue, and an
- * eventfd that wakes the receiver only when the queue was empty. */
+/* task_queue.c - passes tasks from one event loop to another, in batches.
+ *
+ * An inbox is a locked queue and an eventfd.  A sender writes to the eventfd only if the queue was
+ * empty, because otherwise a wake-up is already on its way to the receiver. */
 #include "task_queue.h"
 
 #include <holdfast/http.h>
@@ -12,7 +14,8 @@
 
 static void check_eventfd(int result)
 {
-    /* EAGAIN: read before its event was handled, or 2^64 - 2 wake-ups are already pending. */
+    /* EAGAIN is harmless.  From a read, it means that no wake-up was pending.  From a write, it
+     * means that the counter is full, so the receiver will wake up anyway. */
     if (result != 0 && errno != EAGAIN)
         panic(EXIT_STATUS_IO, "the eventfd of an inbox failed: %s", strerror(errno));
 }

@@ -1,8 +1,10 @@
-/* witness_port.c - the client port of a witness.
+/* witness_port.c - decides which client requests a witness serves.  A witness is a member that
+ * votes but stores no data.
  *
- * A witness has no keys, roles or tokens.  It serves only what describes itself and the members.
- * Above all it forwards no changes of the members: it cannot know whether a client may make them.
- * A credential that it cannot verify is not wrong, so such a client is sent on as well. */
+ * A witness has no keys, roles or tokens, so it serves only the routes that describe itself and the
+ * members.  In particular it forwards no membership changes, because it cannot know whether the
+ * client may make them.  A token that the witness cannot verify may well be valid, so that client
+ * is told to ask another node, and does not get a 401. */
 #include "handlers.h"
 
 #include <holdfast/text.h>
@@ -19,7 +21,9 @@ static bool needs_no_data(const struct route *route)
     return false;
 }
 
-/* An unverified client learns only the leader, which the headers of any response name. */
+/* Answers ERR_WITNESS, with the URLs of the members that the client can ask instead.  A client
+ * whose credential is not verified gets only the leader's URL, which the headers of every response
+ * reveal anyway. */
 static void name_nodes(struct call *call)
 {
     const struct node_cluster *cluster = call->op.cluster;

@@ -1,10 +1,13 @@
-/* console.c - GET /ui: the web console.  Its files, in console/, are built into the program.
+/* console.c - GET /ui serves the web console, whose files in this folder are compiled into the
+ * program.
  *
- * The page may load nothing from elsewhere, and no other page may show it in a frame.  Trusted
- * Types make the browser refuse any script that would parse a string as HTML. */
+ * The console shows keys and values that other clients wrote, so its Content-Security-Policy is
+ * strict.  The page may load nothing from other origins, and no other page may show it in a frame.
+ * Trusted Types make the browser refuse any script that would parse a string as HTML. */
 #include "../handlers.h"
 
-/* The JavaScript modules.  A new one also goes into CONSOLE_FILES in src/api/include.am. */
+/* Lists the console's JavaScript modules.  Add a new module here and to CONSOLE_FILES in
+ * src/api/include.am. */
 #define CONSOLE_MODULES(X)                                                                         \
     X(access) X(api) X(bytes) X(charts) X(cluster) X(console) X(diff) X(dom) X(editor) X(history)  \
     X(key_details) X(key_list) X(leases) X(form) X(identities) X(roles) X(search) X(usage)

@@ -1,5 +1,6 @@
-/* cursor.c - the bytes of a cursor.  Its checksum is no secret, so a decoded cursor is
- * client input like any other. */
+/* cursor.c - encodes and decodes the cursor of a list (cursor.h has the format).  The cursor's
+ * checksum detects damage but is not secret.  A client can forge a cursor, so treat its content as
+ * untrusted input. */
 #include "cursor.h"
 
 #include <holdfast/base64.h>
@@ -15,7 +16,9 @@ uint64_t cursor_digest(uint64_t cluster, const struct list_query *query)
 
     for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
         digest = checksum(digest + parts[i].size, parts[i].size > 0 ? parts[i] : slice_of("", 0));
-    if (query->delimiter.size > 0 || query->match.size > 0) /* other cursors suit older nodes too */
+    /* Mix in the delimiter and the pattern only if one is given.  So a list without them has the
+     * same digest on older nodes, which do not know these parameters. */
+    if (query->delimiter.size > 0 || query->match.size > 0)
         digest = checksum(checksum(digest + query->delimiter.size, query->delimiter), query->match);
     return digest;
 }

@@ -1,4 +1,7 @@
-/* cursor.h - opaque cursors that mark where the next page of a list begins. */
+/* cursor.h - a cursor is the opaque text with which a client asks for the next page of a list.
+ *
+ * The cursor holds the last key of the previous page and the revision of the first page.  So any
+ * node can continue the list at the same revision, and the server keeps no state between pages. */
 #ifndef API_CURSOR_H
 #define API_CURSOR_H
 
@@ -7,25 +10,29 @@
 #include <holdfast/json.h>
 #include <holdfast/node.h>
 
-/* version, digest of the query, revision of the list, last key, checksum; in base64 */
+/* A cursor is the URL-safe base64 of: a format version (1 byte), the digest of the query (8), the
+ * list's revision (8), the last key, and a checksum (8). */
 enum {
     CURSOR_BYTES_MAX = 1 + 8 + 8 + KEY_SIZE_MAX + 8,
     CURSOR_TEXT_MAX = (CURSOR_BYTES_MAX + 2) / 3 * 4,
 };
 
-/* Binds a cursor to its list: the cluster, and the prefix, start, end, delimiter, match and order
- * of `query`.  The page size and `keys_only` may change between pages. */
+/* Returns a checksum that ties a cursor to one list.  It covers the cluster id and the prefix,
+ * start, end, delimiter, match and order of `query`.  It leaves out the page size and `keys_only`,
+ * which may change between pages. */
 uint64_t cursor_digest(uint64_t cluster, const struct list_query *query);
 
-/* Returns the characters written to `out`; no NUL. */
+/* Writes the cursor's text to `out`, without a terminating NUL, and returns its length. */
 size_t cursor_encode(uint64_t digest, uint64_t revision, struct slice last_key,
                      char out[CURSOR_TEXT_MAX]);
 
-/* The same, as the member "cursor". */
+/* Encodes a cursor and writes it as the JSON member "cursor". */
 void cursor_write(struct json *out, uint64_t digest, uint64_t revision, struct slice last_key);
 
-/* `key` must hold KEY_SIZE_MAX or text.size bytes; *after is set to the part that is used.  All
- * pages show the same revision. */
+/* Decodes the cursor `text`.  Copies its last key into the buffer `key`, points *after to that
+ * copy, and sets *revision to the list's revision.  The buffer needs KEY_SIZE_MAX or text.size
+ * bytes, whichever is less.  Returns false, with the error in `problem`, if the cursor is damaged
+ * or was made for another `digest`. */
 bool cursor_decode(uint64_t digest, struct slice text, unsigned char *key, struct slice *after,
                    uint64_t *revision, struct problem *problem);
 

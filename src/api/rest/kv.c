@@ -1,11 +1,15 @@
-/* kv.c - the handlers of /kv for one key (GET, HEAD, PUT, DELETE), for a delete by prefix, and
- * of /touch.  Each validates the request and submits one operation. */
+/* kv.c - the handlers of /kv for one key (GET, HEAD, PUT, DELETE), for a delete by prefix, and of
+ * POST /touch.
+ *
+ * Each handler validates the request and submits one read or write to the node.  A callback such as
+ * put_done then sends the response. */
 #include "../handlers.h"
 #include "json_reader.h"
 
 #include <strings.h>
 
-/* The key of /kv/{key} or ?key=, into call->key.  False: the call has been answered. */
+/* Sets call->key from the path /kv/{key} or from ?key=.  If the key is missing or invalid, sends
+ * the error response and returns false. */
 static bool read_key(struct call *call)
 {
     struct problem problem;
@@ -117,7 +121,9 @@ static void put_done(struct call *call)
     call_reply_object(call, 200, &out);
 }
 
-/* A type that says "these bytes are the value".  curl's own default says nothing. */
+/* Returns true if the body of a PUT is the value itself, and false if it is JSON that contains the
+ * value.  ?raw decides if it is given.  Otherwise application/octet-stream and the text types mean
+ * raw.  The form type that `curl -d` sends by default counts as JSON. */
 static bool body_is_raw(const struct call *call)
 {
     static const char stream[] = "application/octet-stream";
@@ -132,7 +138,8 @@ static bool body_is_raw(const struct call *call)
            strncasecmp(type, "text/", 5) == 0;
 }
 
-/* Sets the hint to a working curl command, with this key if it is safe for a shell. */
+/* Sets the problem's hint to two curl commands for a valid PUT.  The commands use the request's own
+ * host and URL if those are short and safe to paste into a shell. */
 static void hint_put_example(const struct call *call, struct problem *problem)
 {
     struct slice target = http_request_target(call->http);
@@ -182,7 +189,9 @@ bool kv_request_fits(const struct call *call, const char *subject, size_t size,
                        "%s %zu bytes; at most %u are allowed", subject, size, max);
 }
 
-/* The value that the body carries.  False: `problem` says why not. */
+/* Extracts the value from the body of a PUT.  *value points into the body or into *tree, which the
+ * caller frees even after a failure.  Returns false, with the error in `problem`, if the body is
+ * invalid or too large. */
 static bool read_value(struct call *call, struct cJSON **tree, struct slice *value,
                        struct problem *problem)
 {
@@ -270,8 +279,9 @@ static void delete_done(struct call *call)
     call_reply_object(call, 200, &out);
 }
 
-/* Other routes take options such as "dry_run" in the body; to ignore them here would delete keys
- * that the client meant to keep.  True: the call has been answered. */
+/* If the body of a DELETE looks like a JSON object with members, sends an error and returns true.
+ * Other routes take options such as "dry_run" in the body.  Ignoring such an option here would
+ * delete keys that the client meant to keep. */
 static bool reject_options_in_body(struct call *call)
 {
     struct slice body = http_request_body(call->http);

@@ -1,8 +1,12 @@
-/* kv_response.c - the response to a GET of one key: JSON or raw bytes, its ETag, and the
- * remaining time to live, which takes a second operation at the leader. */
+/* kv_response.c - writes keys and values as JSON, and sends the response to a GET of one key.
+ *
+ * That response is JSON or the raw value, with the key's revision as its ETag.  For a key with a
+ * lease, the JSON includes the remaining time to live.  Only the leader knows that time, so it
+ * takes a second request. */
 #include "../handlers.h"
 
-/* Whether If-None-Match names the response's ETag, alone or in a list. */
+/* Returns true if If-None-Match is * or lists the response's ETag, which means that the client
+ * already has this version. */
 static bool etag_matches(const struct call *call)
 {
     const char *known = http_request_header(call->http, "If-None-Match");
@@ -57,7 +61,8 @@ void kv_write_keys(struct json *out, const char *name, const char *name_b64,
     }
 }
 
-/* `ttl_ms`: the remaining time to live, or NULL. */
+/* Sends `item` as JSON or as the raw value, or sends 304 if the client already has it.  `ttl_ms`
+ * points to the key's remaining time to live, or is NULL to omit that time. */
 static void reply_item(struct call *call, struct kv_item *item, const struct key_lease *lease,
                        const uint64_t *ttl_ms)
 {
@@ -81,8 +86,10 @@ static void reply_item(struct call *call, struct kv_item *item, const struct key
     call_reply_object(call, 200, &out);
 }
 
-/* ---- an expiring key: the leader knows the remaining time */
+/* ---- Asking the leader for a key's remaining time to live */
 
+/* The result of the GET, and the client's credential.  Both are saved here while call->op is reused
+ * to ask for the time to live. */
 struct saved {
     struct kv_item item;
     struct key_lease lease;
@@ -94,7 +101,8 @@ struct saved {
 static void on_ttl_read(struct call *call)
 {
     struct saved *saved = call->ctx;
-    bool known = call->op.err == OK || call->op.err == ERR_NO_LEASE; /* it just expired */
+    /* ERR_NO_LEASE means that the lease expired just after the read, so the remaining time is 0. */
+    bool known = call->op.err == OK || call->op.err == ERR_NO_LEASE;
     call->op.credential = saved->credential;
     call->op.identity = saved->identity;
     reply_item(call, &saved->item, &saved->lease, known ? &call->op.keepalive.remaining_ms : NULL);
@@ -109,7 +117,9 @@ static void query_ttl(struct call *call)
     saved->item.value = slice_of(saved->value, op->get.item.value.size);
     slice_copy(saved->value, op->get.item.value);
     op->credential =
-        (struct credential){ .kind = CREDENTIAL_NODE }; /* read access to the key covers its TTL */
+        /* Ask with the node's own authority.  The client may read the key, so it may also know when
+         * the key expires. */
+        (struct credential){ .kind = CREDENTIAL_NODE };
     call_prepare(call, OP_KEEPALIVE)->keepalive =
         (struct keepalive_op){ .lease = saved->item.lease, .query_only = true };
     call_limit_timeout(call);
@@ -118,7 +128,8 @@ static void query_ttl(struct call *call)
 
 void kv_reply_item(struct call *call)
 {
-    bool stale = call->parameters.consistency == CONSISTENCY_STALE; /* needs no leader */
+    /* A stale read must work without a leader, so it omits the remaining time to live. */
+    bool stale = call->parameters.consistency == CONSISTENCY_STALE;
     if (call->op.get.item.lease != 0 && !call->parameters.raw && !stale)
         query_ttl(call);
     else

@@ -1,14 +1,17 @@
-/* leases.c - /leases.  Only the leader knows a lease's remaining time; a keepalive that does not
- * renew queries it. */
+/* leases.c - the handlers of /leases, which grant, renew, show, list and revoke leases.
+ *
+ * Only the leader knows how much time a lease has left.  So GET /leases/{lease} first asks the
+ * leader for that time, and then reads the lease's keys on this node. */
 #include "../handlers.h"
 #include "cursor.h"
 #include "json_reader.h"
 
 #include <holdfast/text.h>
 
-/* ---- one lease */
+/* ---- Showing and revoking one lease */
 
-/* The id of /leases/{lease}, followed by `suffix`.  False: the call has been answered. */
+/* Parses the lease id from the path /leases/{lease}, which must end with `suffix`.  If the path is
+ * invalid, sends the error response and returns false. */
 static bool read_id(struct call *call, const char *suffix, uint64_t *id)
 {
     struct slice rest = call_path_rest(call);
@@ -30,10 +33,12 @@ static void write_lease(struct json *out, const struct lease_entry *lease)
 }
 
 struct lease_query {
-    uint64_t digest; /* for cursors */
+    uint64_t digest; /* Ties a cursor to this cluster and this lease. */
     uint64_t left_ms;
-    struct slice after;  /* from the cursor; or empty */
-    unsigned char key[]; /* its bytes */
+    /* The page begins after this key, which comes from the request's cursor.  Empty for the first
+     * page. */
+    struct slice after;
+    unsigned char key[]; /* Holds the bytes of `after`. */
 };
 
 static void reply_lease(struct call *call)
@@ -57,7 +62,8 @@ static void reply_lease(struct call *call)
     call_reply_object(call, 200, &out);
 }
 
-/* The leader has returned the remaining time; now read the lease's keys. */
+/* Runs when the leader has returned the lease's remaining time, and reads a page of the lease's
+ * keys. */
 static void read_keys(struct call *call)
 {
     struct lease_query *query = call->ctx;
@@ -91,7 +97,8 @@ static void on_revoked(struct call *call)
 {
     uint64_t id;
     struct json out;
-    if (call_op_failed(call) || !read_id(call, "", &id)) /* it was valid before the write */
+    /* read_id cannot fail here, because lease_delete has already accepted the same path. */
+    if (call_op_failed(call) || !read_id(call, "", &id))
         return;
     json_init_object(&out);
     json_id(&out, "lease", id);
@@ -107,7 +114,7 @@ void lease_delete(struct call *call)
         call_write(call, command_encode_end_lease(id), on_revoked);
 }
 
-/* ---- granting and renewing */
+/* ---- Granting and renewing */
 
 static void reply_ttl(struct call *call, int status, uint64_t id, uint64_t ttl_ms)
 {
@@ -121,14 +128,17 @@ static void reply_ttl(struct call *call, int status, uint64_t id, uint64_t ttl_m
 static void on_renewed(struct call *call)
 {
     const struct keepalive_op *keepalive = &call->op.keepalive;
-    if (call->replayed && call->op.err != ERR_NO_LEASE) /* the grant was applied in any case */
+    /* This renewal belongs to a retried grant whose first attempt was applied.  So if the renewal
+     * fails, the error must not claim that nothing was applied. */
+    if (call->replayed && call->op.err != ERR_NO_LEASE)
         call->op.outcome = OUTCOME_UNKNOWN;
     if (!call_op_failed(call))
         reply_ttl(call, call->replayed ? 201 : 200, keepalive->lease, keepalive->ttl_ms);
 }
 
-/* The stored response of a grant is old, and its ttl_ms would count from this request: so a retry
- * renews the lease first. */
+/* Sends the response to POST /leases.  A retry gets the lease of its first attempt, which has
+ * already used up part of its time.  The client counts ttl_ms from the retry, so that lease is
+ * renewed before the response. */
 static void on_granted(struct call *call)
 {
     struct command command;
@@ -170,7 +180,7 @@ void lease_grant(struct call *call)
         call_fail_example(call, &problem, example);
 }
 
-/* ---- all */
+/* ---- Listing all leases */
 
 static void on_listed(struct call *call)
 {

@@ -1,4 +1,5 @@
-/* list.c - GET /kv: keys in order, a page at a time, or their number. */
+/* list.c - GET /kv lists keys in order, one page for each request, or counts them.  A page that is
+ * not the last has a cursor (cursor.h), with which the client asks for the next page. */
 #include "../handlers.h"
 
 #include "cursor.h"
@@ -6,9 +7,12 @@
 #include <holdfast/pattern.h>
 
 struct list {
-    uint64_t digest; /* of the query, for cursors */
+    uint64_t digest; /* A checksum of the query, which ties a cursor to this list. */
+    /* Holds the range of keys to which the pattern in ?match= narrows the list. */
     unsigned char bounds[PATTERN_BOUNDS_SIZE];
-    unsigned char after[]; /* a key is shorter than its cursor */
+    /* Holds the key that is decoded from the request's cursor.  The key is shorter than the
+     * cursor's text, so that text's size is allocated. */
+    unsigned char after[];
 };
 
 static void on_listed(struct call *call)
@@ -40,14 +44,17 @@ static void on_listed(struct call *call)
     call_reply_object(call, 200, &out);
 }
 
-/* Anyone can forge a cursor, and permissions are checked for the query's range only. */
+/* Checks that the key from the cursor lies within the list's range.  The node checks the client's
+ * permissions only for that range, and a forged cursor must not reach keys outside it. */
 static bool check_cursor(const struct list_query *query, struct problem *problem)
 {
     unsigned char buf[KEY_SIZE_MAX];
     struct slice lower, upper;
     list_query_range(query, buf, &lower, &upper);
     if (kv_range_contains(lower, upper, query->after) ||
-        (query->delimiter.size > 0 && slice_has_prefix(lower, query->after))) /* its first folder */
+        /* With a delimiter, a page may end with a common prefix such as "a/", which sorts before a
+         * lower bound such as "a/b". */
+        (query->delimiter.size > 0 && slice_has_prefix(lower, query->after)))
         return true;
     return problem_set(problem, ERR_BAD_REQUEST,
                        "pass the previous page's \"cursor\" unchanged, or omit it to start over",

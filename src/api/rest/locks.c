@@ -1,18 +1,23 @@
-/* locks.c - /locks: each request gets a lease, and waits with it in the queue of lock_queue.h.
+/* locks.c - the handlers of /locks, which take, show and release a lock.
  *
- * The node renews the lease meanwhile; if the node dies, the lease ends and the queue moves on. The
- * fencing token is the position in the queue.
+ * POST /locks/{lock} grants a new lease, and waits with that lease in the lock's queue
+ * (lock_queue.h).  This node renews the lease during the wait.  If the node dies, the lease expires
+ * and the queue moves on.  The fencing token is the position in the queue, which is the create
+ * revision of the waiter's key.
  *
- * An idempotency key goes with the grant of the lease.  So all copies of a request share the lease
- * and the position.  They may run at the same time, and none ends the lease while it has a key.  A
- * copy that does not wait withdraws the request. */
+ * A request's Idempotency-Key is attached to the grant of the lease.  So all attempts of a retried
+ * request get the same lease and the same position.  Attempts may run at the same time, so none of
+ * them ends the lease while a key is attached to it.  A client withdraws its request by sending it
+ * again without ?wait=. */
 #include "../handlers.h"
 #include "../lock_queue.h"
 #include "json_reader.h"
 
 enum {
     LOCK_TTL_MS = 15 * 1000,
-    RECONNECT_MS = 1000, /* for a client with an idempotency key, before it loses its place */
+    /* A client that disconnects keeps its place in the queue for this long, if it has an
+     * idempotency key to retry with. */
+    RECONNECT_MS = 1000,
 };
 
 struct lock_request {
@@ -21,10 +26,13 @@ struct lock_request {
     size_t n_read, n_oldest, oldest_max;
     struct candidate {
         uint64_t position, lease;
-    } oldest[]; /* in order, so the holder is first */
+        /* The first `n_oldest` candidates in the lock's queue, oldest first.  oldest[0] holds the
+         * lock. */
+    } oldest[];
 };
 
-/* NULL: the call has failed. */
+/* Allocates the handler's state for the lock in the request's path, with room for `oldest_max`
+ * candidates.  If the lock's name is invalid, sends the error response and returns NULL. */
 static struct lock_request *lock_request_new(struct call *call, size_t oldest_max)
 {
     struct slice name = call_path_rest(call);
@@ -40,6 +48,8 @@ static struct lock_request *lock_request_new(struct call *call, size_t oldest_ma
     return lock;
 }
 
+/* Visits one key of the queue, and inserts it into the sorted array lock->oldest if it is among the
+ * oldest seen so far. */
 static void keep_oldest(struct lock_waiter *waiter, const struct kv_item *item)
 {
     struct lock_request *lock = (struct lock_request *)waiter;
@@ -53,7 +63,8 @@ static void keep_oldest(struct lock_waiter *waiter, const struct kv_item *item)
     lock->oldest[i] = (struct candidate){ item->create_revision, lock_key_lease(item->key) };
 }
 
-/* At `revision`; 0: the latest. */
+/* Reads the key and value of the candidate with this lease, at `revision`, or at the latest
+ * revision if that is 0. */
 static void read_candidate(struct call *call, uint64_t lease, uint64_t revision,
                            void (*finish)(struct call *))
 {
@@ -63,7 +74,7 @@ static void read_candidate(struct call *call, uint64_t lease, uint64_t revision,
     call_submit_op(call, finish);
 }
 
-/* ---- POST /locks/{lock}: refusals */
+/* ---- POST /locks/{lock}: refusing the lock */
 
 static void reply_locked(struct call *call)
 {
@@ -87,13 +98,17 @@ static void read_holder(struct call *call)
         reply_locked(call);
 }
 
+/* Answers ERR_LOCK_HELD.  First reads the queue and the holder's value, so that the error can name
+ * the holder. */
 static void refuse(struct call *call)
 {
-    call->on_denied = NULL; /* the request has left the queue */
+    /* The request has left the queue, so a later denial of access has nothing to clean up. */
+    call->on_denied = NULL;
     lock_queue_scan(call, keep_oldest, read_holder);
 }
 
-/* True: no other copy of the request can use the lease, so it is being ended. */
+/* Ends the waiter's lease in the background and returns true, unless the request has an idempotency
+ * key.  With such a key, another attempt of the request may be using the same lease. */
 static bool end_unshared_lease(struct call *call)
 {
     const struct lock_waiter *waiter = call->ctx;
@@ -112,16 +127,19 @@ static void fail(struct call *call)
     }
 }
 
-/* ---- POST /locks/{lock}: cancellation */
+/* ---- POST /locks/{lock}: losing the connection during the wait */
 
 #define CANCELLED "this connection is needed for other clients"
 
 static void await_retry(struct call *call);
 
-/* The lease is left to expire, since a later copy of the request may hold the lock with it. */
+/* Runs when the time for a retry is over, and deletes the waiter's key unless a retry has written
+ * it.  The lease is left to expire, because a later retry may still take the lock with it. */
 static void dequeue_unless_retried(struct call *call)
 {
-    if (call->op.cancelled) { /* the connection was closed only now */
+    /* The watch was cancelled because the connection has only now been closed, so the client's time
+     * for a retry starts again. */
+    if (call->op.cancelled) {
         await_retry(call);
         return;
     }
@@ -129,7 +147,9 @@ static void dequeue_unless_retried(struct call *call)
     call_fail_err(call, ERR_OVERLOADED, CANCELLED);
 }
 
-/* A client with an idempotency key may come back: its retry writes the waiter's key again. */
+/* Keeps the place of a disconnected client in the queue for RECONNECT_MS, because the client may
+ * retry with its idempotency key.  A retry writes the waiter's key again, so this function watches
+ * that key. */
 static void await_retry(struct call *call)
 {
     struct lock_waiter *waiter = call->ctx;
@@ -141,7 +161,7 @@ static void await_retry(struct call *call)
     call_watch(call, &waiter->watch, dequeue_unless_retried);
 }
 
-/* ---- POST /locks/{lock}: acquiring */
+/* ---- POST /locks/{lock}: acquiring the lock */
 
 static void reply_acquired(struct call *call)
 {
@@ -201,7 +221,8 @@ static void grant_lease(struct call *call)
     call_write(call, command_encode_lease(&lease), on_lease_granted);
 }
 
-/* A request that does not wait costs no log entry while the lock is held. */
+/* Continues a request without ?wait= after it has read the queue.  If the lock is held, the request
+ * is refused before a lease is granted, so it adds nothing to the Raft log. */
 static void grant_lease_if_free(struct call *call)
 {
     const struct lock_request *lock = call->ctx;
@@ -211,8 +232,10 @@ static void grant_lease_if_free(struct call *call)
         grant_lease(call);
 }
 
-/* The client cannot withdraw its request any more.  A 403 names the one permission that covers all
- * steps, instead of the one that this step lacked. */
+/* Runs if the node denies one of the steps of taking the lock.  The client may no longer be able to
+ * withdraw its request, so the node removes the key or the lease itself.  A 403 names write access
+ * to the lock's prefix, which covers all steps, instead of the permission that this one step
+ * lacked. */
 static void on_denied(struct call *call)
 {
     const struct lock_waiter *waiter = call->ctx;
@@ -285,7 +308,9 @@ static void reply_state(struct call *call)
     call_reply_object(call, 200, &out);
 }
 
-/* One at a time, since a list would also read all the data under NAME/. */
+/* Reads the values of the candidates in lock->oldest, one in each round, and then sends the
+ * response.  A list with values would be one request, but would also read all other data under the
+ * lock's prefix. */
 static void read_values(struct call *call)
 {
     struct lock_request *lock = call->ctx;
@@ -325,7 +350,8 @@ static void reply_released(struct call *call)
         fail_not_held(call);
         return;
     }
-    /* The lease may have other keys, such as the other locks of an etcd session. */
+    /* End the lease only if no key is attached to it.  It may have other keys, such as the other
+     * locks of an etcd session. */
     if (!call->replayed)
         lock_queue_clean_up(call, command_encode_end_unused_lease(call->parameters.lease));
     json_init_object(&out);
@@ -334,7 +360,9 @@ static void reply_released(struct call *call)
     call_reply_object(call, 200, &out);
 }
 
-/* An earlier copy may have released the lock: then the write returns the stored response. */
+/* Runs after the candidate's key was read.  If the key is missing and the request has an
+ * idempotency key, an earlier attempt may have released the lock.  The write is then submitted
+ * anyway, to get that attempt's stored response. */
 static void release_if_held(struct call *call)
 {
     if (call->op.err != OK && call->op.err != ERR_KEY_NOT_FOUND)

@@ -1,4 +1,6 @@
-/* past.c - GET /history and POST /compact, and what the routes that take a WHEN share. */
+/* past.c - the handlers of GET /history, which lists past changes, and of POST /compact, which
+ * drops them.  This file also parses a JSON member that names a point in the history, for /compact
+ * and /revert. */
 #include "../handlers.h"
 #include "watch_format.h"
 
@@ -7,7 +9,7 @@
 
 #include <holdfast/text.h>
 
-/* ---- WHEN */
+/* ---- A point in the history: a revision, a time or an age */
 
 bool past_read_when(const struct json_value *value, const char *name, struct when *out,
                     struct problem *problem)
@@ -24,11 +26,17 @@ bool past_read_when(const struct json_value *value, const char *name, struct whe
            problem_invalid(problem, "member \"%s\": %s", name, why);
 }
 
-/* ---- GET /history.  Its cursor is that of a list, with a position in place of the last key. */
+/* ---- GET /history
+ *
+ * Its cursor has the format of a list's cursor (cursor.h).  In place of the last key, it holds the
+ * position of the page's last change: a revision (8 bytes), and an index within that revision (4
+ * bytes). */
 
 enum {
     POSITION_BYTES = 8 + 4,
-    EXAMINED_BYTES_MAX = 16 * 1024 * 1024, /* for one page of a prefix */
+    /* A page of a prefix's history ends after the node has searched this many bytes of changes,
+     * even if few of them matched. */
+    EXAMINED_BYTES_MAX = 16 * 1024 * 1024,
 };
 
 static uint64_t history_digest(const struct call *call)
@@ -115,12 +123,15 @@ void past_history(struct call *call)
     }
 }
 
-/* ---- POST /compact.  Compacting a revision twice is not an error, so a retry is safe. */
+/* ---- POST /compact
+ *
+ * Compacting to the same revision twice is not an error, so a client can retry without an
+ * idempotency key. */
 
 struct compaction {
     bool dry_run;
     struct moment to;
-    uint64_t revisions; /* that can no longer be read */
+    uint64_t revisions; /* How many revisions the compaction makes unreadable. */
 };
 
 static void reply_compaction(struct call *call)

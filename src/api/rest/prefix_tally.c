@@ -1,16 +1,21 @@
-/* prefix_tally.c - finds the largest prefixes in one pass over sorted keys.
+/* prefix_tally.c - finds the prefixes with the most bytes and keys, in one pass over sorted keys.
  *
- * A prefix is what two adjacent keys have in common, up to the last separator.  So "/a/b/1",
- * "/a/b/2" and "/a/c" have the prefixes "/a/b/" and "/a/", but not "/", which would repeat "/a/".
- * The keys of a prefix are adjacent, so only the prefixes of the latest key are kept, on a stack.
- */
+ * A prefix here is what two adjacent keys have in common, up to the last separator such as '/' or
+ * ':'.  So "/a/b/1", "/a/b/2" and "/a/c" have the prefixes "/a/b/" and "/a/".  They do not have the
+ * prefix "/", which would only repeat the sum of "/a/".
+ *
+ * In sorted order, all keys of a prefix are adjacent.  So only the prefixes of the latest key can
+ * still grow, and they are kept on a stack.  When a key arrives that lacks one of them, that prefix
+ * is popped and ranked. */
 #include "prefix_tally.h"
 
 #include <stdlib.h>
 
 struct open_prefix {
     size_t size;
-    struct tally_sum before; /* the total before its first key */
+    /* The running total just before the prefix's first key.  The prefix's own sum is the total at
+     * its end minus this. */
+    struct tally_sum before;
 };
 
 static void rank(struct tally_ranking *ranking, struct slice name, struct tally_sum sum,
@@ -28,8 +33,10 @@ static void rank(struct tally_ranking *ranking, struct slice name, struct tally_
     rows[at] = (struct tally_row){ blob_copy(name), sum, score };
 }
 
-/* Ranks the prefixes above `size` bytes.  Returns the total before the shortest of them, or else
- * before the last key. */
+/* Pops and ranks the prefixes that are longer than `size` bytes, because the next key does not have
+ * them.  Returns the running total before the first key of the last prefix popped.  If none is
+ * popped, returns the total before the latest key.  A new prefix of `size` bytes starts from the
+ * returned total. */
 static struct tally_sum close_prefixes(struct prefix_tally *tally, size_t size)
 {
     struct tally_sum before = tally->before_last;

@@ -1,4 +1,5 @@
-/* prefix_tally.h - finds the largest prefixes in one pass over sorted keys. */
+/* prefix_tally.h - finds the prefixes with the most bytes and the most keys, for GET /usage.  Add
+ * the keys in sorted order, call prefix_tally_end, and then read the two rankings. */
 #ifndef API_PREFIX_TALLY_H
 #define API_PREFIX_TALLY_H
 
@@ -8,24 +9,28 @@
 enum { TALLY_KEYS_MAX = 10 * 1000 * 1000, TALLY_ROWS_MAX = 20 };
 
 struct tally_sum {
-    uint64_t keys, bytes; /* bytes as the quota counts them */
+    /* `bytes` counts keys, values and KEY_OVERHEAD for each key, as --quota does. */
+    uint64_t keys, bytes;
 };
 
-struct tally_ranking { /* the largest first */
+struct tally_ranking { /* The rows with the highest scores so far, in descending order. */
     size_t n;
     struct tally_row {
-        struct blob *name; /* a key if sum.keys is 1, else a prefix */
+        struct blob *name; /* A single key if sum.keys is 1, and otherwise a prefix. */
         struct tally_sum sum;
         uint64_t score;
     } rows[TALLY_ROWS_MAX];
 };
 
-struct prefix_tally { /* zeros: empty */
-    size_t base_size; /* all keys share this many bytes; only longer prefixes are ranked */
+struct prefix_tally { /* A zeroed struct prefix_tally is a valid empty tally. */
+    /* The length of the prefix that the caller asked for.  All keys share it, so only longer
+     * prefixes are ranked. */
+    size_t base_size;
     struct tally_sum total;
-    struct tally_ranking by_bytes, by_keys; /* only the first has single keys */
+    /* `by_bytes` ranks single keys as well as prefixes.  `by_keys` ranks only prefixes. */
+    struct tally_ranking by_bytes, by_keys;
 
-    /* private */
+    /* Only prefix_tally.c uses the remaining fields. */
     struct open_prefix *stack;
     size_t depth, capacity;
     struct tally_sum before_last;
@@ -33,9 +38,10 @@ struct prefix_tally { /* zeros: empty */
     unsigned char last[KEY_SIZE_MAX];
 };
 
-/* Keys must ascend.  False: the tally already has TALLY_KEYS_MAX keys, and is unchanged. */
+/* Counts one key, which must sort after all earlier keys.  Returns false, and does not count the
+ * key, if the tally already has TALLY_KEYS_MAX keys. */
 bool prefix_tally_add(struct prefix_tally *tally, struct slice key, uint32_t value_size);
-/* Completes the rankings, after the last key. */
+/* Completes the rankings.  Call it once, after the last key. */
 void prefix_tally_end(struct prefix_tally *tally);
 void prefix_tally_fini(struct prefix_tally *tally);
 

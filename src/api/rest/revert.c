@@ -1,15 +1,19 @@
-/* revert.c - POST /revert: finds the revision that "to" means, and submits a program of one
- * KV_REVERT.  A dry run is a read-only program, and does not enter the log. */
+/* revert.c - POST /revert restores a key, or all keys with a prefix, to their values at an earlier
+ * revision.
+ *
+ * The handler first translates the member "to" (a revision, a time or an age) into a revision.
+ * Then it submits a command with one KV_REVERT operation.  A dry run is a read-only command, which
+ * does not enter the Raft log. */
 #include "../handlers.h"
 #include "json_reader.h"
 
 #include <inttypes.h>
 
 struct reverting {
-    struct cJSON *tree; /* holds the key */
+    struct cJSON *tree; /* The parsed body, which is kept because op.key points into it. */
     struct kv_op op;
     struct when to;
-    uint64_t time_ms; /* of op.as_of */
+    uint64_t time_ms; /* The time of the target revision, op.as_of. */
 };
 
 #define NO_SUCH_REVISION UINT64_MAX
@@ -20,7 +24,7 @@ static void clear_reverting(void *ctx)
     cJSON_Delete(reverting->tree);
 }
 
-/* ---- the response */
+/* ---- The response */
 
 static void write_keys(struct json *out, struct slice items)
 {
@@ -45,7 +49,9 @@ static void reply_reverted(struct call *call, const struct kv_result *result)
     json_init_object(&out);
     json_u64(&out, "revision", call->op.write.result->revision);
     json_u64(&out, "to", result->revision);
-    if (result->revision == reverting->op.as_of) /* in a retry, an age means a later time */
+    /* A retry gets the stored result of its first attempt, for which an age such as "15m" meant an
+     * earlier revision.  `time_ms` is then the time of the wrong revision, so it is omitted. */
+    if (result->revision == reverting->op.as_of)
         reply_write_time(&out, "time", reverting->time_ms);
     json_u64(&out, "put", result->put);
     json_u64(&out, "deleted", result->deleted);
@@ -63,7 +69,9 @@ static void on_revision_examined(struct call *call)
         call_fail_err(call, ERR_OUT_OF_RANGE, "that revision did not exist yet");
 }
 
-/* The error must name the oldest or the latest revision, which takes a read. */
+/* Reports that a revision in the request is compacted or in the future.  The message must name the
+ * oldest or the latest revision, which the write's result lacks.  So this function looks up the
+ * offending revision with a read, and reports that read's error. */
 static void fail_revision(struct call *call)
 {
     const struct reverting *reverting = call->ctx;
@@ -76,7 +84,8 @@ static void fail_revision(struct call *call)
     call_resolve(call, when, on_revision_examined);
 }
 
-/* Clients do not retry this by themselves: each attempt reads the values again. */
+/* Reports ERR_NO_SPACE as not retryable.  Each attempt makes the node read all the old values
+ * again, so clients must not retry it automatically. */
 static void fail_no_space(struct call *call)
 {
     struct problem problem;
@@ -107,8 +116,10 @@ static void on_reverted(struct call *call)
         reply_reverted(call, &result->results[0]);
 }
 
-/* A retry must get its stored result, even if the revision has been compacted since.  So it is
- * submitted anyway, in a form that cannot change anything. */
+/* Submits the revert once its target revision is known.  If that revision is compacted, the request
+ * may still be a retry of a revert that succeeded, and must get its stored result.  So with an
+ * idempotency key the revert is submitted anyway, with a target revision that cannot exist and so
+ * changes nothing. */
 static void on_target_resolved(struct call *call)
 {
     struct reverting *reverting = call->ctx;
@@ -122,7 +133,7 @@ static void on_target_resolved(struct call *call)
     call_write(call, command_encode_program(&reverting->op, 1), on_reverted);
 }
 
-/* ---- the request */
+/* ---- The request */
 
 enum { KEY, KEY_B64, PREFIX, PREFIX_B64, TO, DRY_RUN, IF_UNCHANGED_SINCE, MEMBERS };
 
@@ -180,7 +191,9 @@ void revert_post(struct call *call)
                           "'{\"prefix\":\"app/\",\"to\":\"15m\",\"dry_run\":true}'");
         return;
     }
-    if (reverting->op.dry_run) /* its result would be stored through the log */
+    /* A dry run ignores its idempotency key, because storing its result would need an entry in the
+     * Raft log. */
+    if (reverting->op.dry_run)
         call->idempotency = (struct idempotency){ 0 };
     call_resolve(call, reverting->to, on_target_resolved);
 }

@@ -1,7 +1,9 @@
-/* txn_parser.c - the body of POST /txn: comparisons, and the operations that depend on them.
+/* txn_parser.c - parses the body of POST /txn: the comparisons in "if", and the operations in
+ * "then" and "else".
  *
- * {"key":"a","revision":{"gte":5,"lt":9}} are two comparisons with one key: each has one aspect and
- * one relation. */
+ * Each comparison becomes a KV_GUARD operation, which tests one property of a key (its aspect) with
+ * one relation.  So one JSON object may become several: {"key":"a","revision":{"gte":5,"lt":9}}
+ * gives one comparison for "gte" and one for "lt". */
 
 #include "batch_parser.h"
 #include "json_reader.h"
@@ -41,7 +43,8 @@ static const struct json_member_spec members[MEMBERS] = {
     [MEMBER_COUNT] = { "count", JSON_ANY },
 };
 
-/* The compared aspect and the type of each member, starting at VALUE. */
+/* For each JSON member from MEMBER_VALUE on, the property of the key that it compares, and the JSON
+ * type of its operand. */
 static const struct {
     enum kv_aspect aspect;
     enum json_type type;
@@ -55,14 +58,16 @@ static const struct {
     [MEMBER_COUNT] = { ASPECT_COUNT, JSON_COUNT },
 };
 
-/* from RELATION_EQ on */
+/* The JSON names of enum kv_relation, in its order from RELATION_EQ on. */
 static const char *const relations[] = { "eq", "ne", "lt", "lte", "gt", "gte" };
 enum { RELATIONS = sizeof relations / sizeof relations[0] };
 
 struct reading {
-    char where[32]; /* "comparison 3: " */
+    char where[32]; /* The start of each error message, such as "comparison 3: ". */
     struct txn *txn;
-    struct kv_op op; /* the fields that consecutive comparisons share */
+    /* A template with the key and the scope, from which all comparisons of one JSON object are
+     * copied. */
+    struct kv_op op;
     struct problem *problem;
 };
 
@@ -95,7 +100,9 @@ static bool add_comparison(struct reading *r, enum kv_aspect aspect, enum kv_rel
     return true;
 }
 
-/* A bare value means equal; or an object of relations. */
+/* Adds the comparisons for one member such as "revision".  A bare value, as in "revision":5, tests
+ * for equality.  An object, as in "revision":{"gte":5,"lt":9}, gives one comparison for each
+ * relation. */
 static bool read_aspect(struct reading *r, unsigned member, const struct cJSON *any)
 {
     struct json_member_spec specs[RELATIONS];
@@ -123,7 +130,8 @@ static bool read_aspect(struct reading *r, unsigned member, const struct cJSON *
                                where);
 }
 
-/* The key or the prefix, in one of four members. */
+/* Reads the key or the prefix to compare into r->op.  Exactly one of "key", "key_b64", "prefix" and
+ * "prefix_b64" must be given. */
 static bool read_key(struct reading *r, const struct json_value values[MEMBERS])
 {
     unsigned given = MEMBERS, n = 0;

@@ -1,22 +1,28 @@
-/* usage.c - GET /usage: the prefixes with the most bytes and keys.
+/* usage.c - GET /usage reports the prefixes with the most bytes and the most keys.
  *
- * The handler lists each range that the caller may read, without values and all at one revision.
- * These are ordinary lists: the node authorizes every page and reads it within its work budget.
- * Other keys are never visited, so they affect neither the result nor the limit. */
+ * The handler reads the client's permissions.  Then it lists each range that the client may read,
+ * without values and all at one revision, and feeds the keys to prefix_tally.c.  These are ordinary
+ * lists, so the node authorizes every page, and reads it without holding up other requests.  Keys
+ * that the client may not read are never visited, so they affect neither the result nor the limit
+ * on the number of keys. */
 #include "../handlers.h"
 
 #include "prefix_tally.h"
 
 #include <stdlib.h>
 
-enum { USAGE_PAGE_BYTES = 64 * 1024 }; /* tallied in one step */
+/* The size of one page of keys.  A page is tallied without a pause, so it is small enough not to
+ * hold up the event loop. */
+enum { USAGE_PAGE_BYTES = 64 * 1024 };
 
 struct usage {
     struct prefix_tally tally;
-    struct auth_rights rights; /* points to `roles`, which point into `encoded` */
+    /* The client's permissions.  They point to the decoded `roles`, which point into `encoded`. */
+    struct auth_rights rights;
     struct auth_role *roles;
     struct auth_list encoded;
-    unsigned char start[KEY_SIZE_MAX], end[KEY_SIZE_MAX + 1]; /* of the current range */
+    /* Buffers for the bounds of the range that is being listed. */
+    unsigned char start[KEY_SIZE_MAX], end[KEY_SIZE_MAX + 1];
 };
 
 static void clear_usage(void *ctx)
@@ -28,7 +34,7 @@ static void clear_usage(void *ctx)
     free(usage->roles);
 }
 
-/* ---- the response */
+/* ---- The response */
 
 static void write_ranking(struct json *out, const char *name, const struct tally_ranking *ranking)
 {
@@ -43,7 +49,8 @@ static void write_ranking(struct json *out, const char *name, const struct tally
     json_close(out, ']');
 }
 
-/* `next`: the first key beyond the limit, or NULL. */
+/* Sends the rankings.  If the tally stopped at TALLY_KEYS_MAX keys, `next` is the first key that
+ * was not counted.  Otherwise `next` is NULL. */
 static void reply(struct call *call, uint64_t revision, const struct slice *next)
 {
     struct usage *usage = call->ctx;
@@ -62,9 +69,10 @@ static void reply(struct call *call, uint64_t revision, const struct slice *next
     call_reply_object(call, 200, &out);
 }
 
-/* ---- the readable ranges */
+/* ---- Listing the ranges that the client may read */
 
-/* The query for the first readable range at or after `from`.  False: the prefix has none. */
+/* Sets *query to list the first range at or after `from` that the client may read.  Returns false
+ * if no such range is left under the requested prefix. */
 static bool find_range(struct call *call, struct slice from, struct list_query *query)
 {
     struct usage *usage = call->ctx;
@@ -77,7 +85,8 @@ static bool find_range(struct call *call, struct slice from, struct list_query *
            slice_has_prefix(query->start, query->prefix);
 }
 
-/* Turns the op into the request for the next page.  False: all ranges are read. */
+/* Sets up call->op to list the next page, of the current range or of the next readable range.
+ * Returns false if all ranges have been read. */
 static bool advance(struct call *call)
 {
     struct op *op = &call->op;
@@ -87,7 +96,9 @@ static bool advance(struct call *call)
         op_next_page(op);
         return true;
     }
-    if (from.size > KEY_SIZE_MAX) /* the range was one key of the maximum size */
+    /* The range was a single key of the maximum size, so its end is one byte too long to start a
+     * list.  Continue at the next possible key instead. */
+    if (from.size > KEY_SIZE_MAX)
         from = slice_prefix_end(slice_of(from.data, KEY_SIZE_MAX), buf);
     op_read_at(op, kv_view_at(op->read.seen_revision));
     return from.size > 0 && find_range(call, from, &op->list.query);
@@ -111,14 +122,16 @@ static void on_page(struct call *call)
         reply(call, op->read.seen_revision, NULL);
         return;
     }
-    /* The first page has fixed the revision and the deadline; the others need no leader. */
+    /* Later pages read at the first page's revision, whose data never changes, so they need no
+     * check with the leader.  They also keep the first page's deadline. */
     op->read.consistency = CONSISTENCY_STALE;
     op->read.max_stale_ms = UINT64_MAX;
     op->at_leader = false;
     call_submit_again(call);
 }
 
-/* Takes what `own` holds.  It has no token if the caller may do everything. */
+/* Sets usage->rights from `own`, which has the client's token and roles, and may take over the
+ * content of `own`.  A list without a token means that the client has full access. */
 static void take_rights(struct usage *usage, struct auth_list *own)
 {
     const struct auth_role *roles[TOKEN_ROLES_MAX] = { auth_root_role() };

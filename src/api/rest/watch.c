@@ -1,7 +1,10 @@
-/* watch.c - GET /watch: streams changes as they happen; with ?wait=, returns the first ones.
+/* watch.c - GET /watch streams the changes of a range of keys as they happen.  With ?wait= it is a
+ * long poll instead, which returns the first changes and ends.
  *
- * The call lives as long as the response.  Each operation returns the changes after the previous
- * one.  The next is submitted once the client has read them, so a slow client affects no others. */
+ * The handler asks the node for the changes after a position in the history, and sends them to the
+ * client.  It asks for the following changes only when the client has read the previous ones.  So
+ * nothing queues up for a slow client, and other clients are not affected.  The struct call lives
+ * as long as the response. */
 #include "../handlers.h"
 
 #include "watch_format.h"
@@ -14,31 +17,41 @@ enum { HEARTBEAT_MS = 15 * 1000 };
 
 static const char LIST_AGAIN[] = "list the keys again, and watch from that list's revision";
 
-/* What to send next.  With ?initial: the existing keys by page, a "synced" line, then changes.
- * With ?wait=, only a large revision is streamed: its remaining parts, then nothing more. */
-enum stage { STAGE_CHANGES, STAGE_KEYS, STAGE_SYNCED, STAGE_POLL_PARTS, STAGE_POLL_SENT };
+/* What a watch sends next. */
+enum stage {
+    STAGE_CHANGES,    /* The stream sends changes as they happen. */
+    STAGE_KEYS,       /* With ?initial, the stream first sends the existing keys, page by page. */
+    STAGE_SYNCED,     /* After those keys, one line says "synced", and then changes follow. */
+    STAGE_POLL_PARTS, /* A long poll sends the remaining parts of a large revision. */
+    STAGE_POLL_SENT   /* The long poll has sent the last part, and only has to end the response. */
+};
 
-/* Stored in call->ctx. */
+/* The state of one watch, stored in call->ctx. */
 struct watching {
     enum stage stage;
     struct watch_cursor watch;
     struct watch_format text;
-    struct http_stream *stream; /* NULL: not started, or finished */
-    uint64_t open;              /* this revision was sent in part; 0: none */
-    unsigned char bounds[];     /* and the pattern */
+    /* The streaming response.  NULL before it has started and after it has ended. */
+    struct http_stream *stream;
+    /* A large revision is sent in several parts.  This is the revision whose last part is still to
+     * be sent, or 0. */
+    uint64_t open;
+    unsigned char bounds[]; /* Holds the bytes of watch.lower, watch.upper and watch.match. */
 };
 
-/* ---- the stream */
+/* ---- The streaming response */
 
 static void next(void *arg);
 
-/* After ERR_COMPACTED; 0: not known. */
+/* After ERR_COMPACTED, returns the oldest revision that can still be watched, or 0 if the node has
+ * not reported it. */
 static uint64_t oldest_revision(const struct call *call)
 {
     return call->op.type == OP_WATCH ? call->op.watch.oldest : 0;
 }
 
-/* The op then completes soon.  If the server is stopping, the stream ends with a final line. */
+/* Makes the node complete the pending watch soon, even without changes.  At shutdown, the
+ * completion then ends the stream with a final line. */
 static void cancel_op(struct call *call)
 {
     atomic_store_explicit(&call->op.cancelled, true, memory_order_relaxed);
@@ -58,7 +71,9 @@ static void end_with(struct call *call, const struct problem *problem)
 {
     struct watching *watching = call->ctx;
     struct json error;
-    if (call->parameters.given & PARAM_WAIT) { /* the client sees an incomplete response */
+    /* A long poll's body is one JSON document, which cannot take an error at its end.  Break the
+     * connection, so that the client sees that the response is incomplete. */
+    if (call->parameters.given & PARAM_WAIT) {
         http_stream_abort(watching->stream);
         end(call);
         return;
@@ -72,7 +87,8 @@ static void end_with(struct call *call, const struct problem *problem)
     end(call);
 }
 
-/* Ends the call with the op's error: as the last line of its stream, or as its response. */
+/* Ends the watch with the error in call->op.  If the stream has begun, the error becomes its last
+ * line, and otherwise an ordinary error response. */
 static void fail(struct call *call)
 {
     struct problem problem;
@@ -130,18 +146,23 @@ static void on_changes(struct call *call)
     if (call->op.err != OK || call->worker->stopping) {
         fail(call);
     } else if (changes->size == 0 && watching->open != 0 && next_revision == watching->open) {
-        next(call); /* nothing yet in the rest of this revision */
+        /* The node has searched more of the partly sent revision, and found no change in the range
+         * yet. */
+        next(call);
     } else if (changes->size == 0 && watching->open == 0) {
         send_text(call, watch_format_heartbeat(&watching->text, next_revision - 1, false));
     } else {
         struct blob *text =
             watch_format_changes(&watching->text, changes, next_revision, &watching->open);
-        op_clear_result(&call->op); /* the client may be slow */
+        /* Free the node's copy of the changes now, because a slow client may take long to read the
+         * text. */
+        op_clear_result(&call->op);
         send_text(call, text);
     }
 }
 
-/* All pages show the revision of the first. */
+/* Sends one page of the existing keys, for ?initial.  All pages are read at the revision of the
+ * first page, and the watch for changes starts right after that revision. */
 static void on_listed(struct call *call)
 {
     struct watching *watching = call->ctx;
@@ -152,7 +173,8 @@ static void on_listed(struct call *call)
     }
     uint64_t revision = call->op.read.seen_revision;
     watching->watch.next = kv_view_at(revision);
-    call->parameters.consistency = CONSISTENCY_STALE; /* safe: later pages read this revision */
+    /* The data at a fixed revision never changes, so later pages need no check with the leader. */
+    call->parameters.consistency = CONSISTENCY_STALE;
     struct blob *text = watch_format_initial(&watching->text, &page->items, revision);
     if (page->more) {
         op_next_page(&call->op);
@@ -184,6 +206,7 @@ static void on_poll_part(struct call *call)
     }
 }
 
+/* Takes the watch's next step.  Runs whenever the client is ready for more output. */
 static void next(void *arg)
 {
     struct call *call = arg;
@@ -210,7 +233,8 @@ static void next(void *arg)
     }
 }
 
-/* False: the client is gone, and the call has ended. */
+/* Begins the streaming response with the media type `type`.  If the client has disconnected, ends
+ * the call and returns false. */
 static bool open_stream(struct call *call, const char *type)
 {
     struct watching *watching = call->ctx;
@@ -240,13 +264,15 @@ static void begin(struct call *call)
         on_listed(call);
         return;
     }
-    /* The client needs a position before any change: the heartbeat that closes `open` gives one. */
+    /* The first line must be a heartbeat, which gives the client a position to resume from.  So
+     * pretend that the revision before the first change is partly sent: watch_format_changes then
+     * ends it with a heartbeat. */
     if (call->op.watch.changes.size > 0)
         watching->open = watch_revision_at(&call->op.watch.changes, 0) - 1;
     on_changes(call);
 }
 
-/* ---- the long poll: one response, with the first available changes */
+/* ---- The long poll (?wait=), which sends one response with the first available changes */
 
 static void reply_polled(struct call *call)
 {
@@ -269,27 +295,32 @@ static void reply_polled(struct call *call)
 static void polled(struct call *call)
 {
     struct watching *watching = call->ctx;
-    call->started_us = call_now_us(call); /* waiting does not count as a slow request */
+    /* Restart the request's clock, so that the wait is not logged as a slow request. */
+    call->started_us = call_now_us(call);
     if (call->op.err != OK) {
         fail(call);
     } else if (call->op.watch.changes.size > 0 || watching->watch.next.sub == 0) {
         reply_polled(call);
-    } else { /* the next request would search this revision from its beginning */
+        /* The wait ended while the node was searching a large revision.  Finish that revision
+         * first, because the client's next request would have to search it from its beginning. */
+    } else {
         watching->watch.no_wait = true;
         call_watch(call, &watching->watch, polled);
     }
 }
 
-/* ---- the request */
+/* ---- The request */
 
 static void start_watch(struct call *call);
 
+/* Returns true if the client resumes a watch of a different history.  A timeline is an id that
+ * changes when a cluster is rebuilt, after which the same revision numbers mean other changes. */
 static bool is_on_other_timeline(const struct call *call)
 {
     return call->parameters.timeline != 0 && call->parameters.timeline != call->node.timeline;
 }
 
-/* Whether this node has the revision that the client has seen last. */
+/* Returns true if this node's history includes the last revision that the client has seen. */
 static bool has_position(const struct call *call)
 {
     return !is_on_other_timeline(call) && call->parameters.from_revision - 1 <= call->node.revision;
@@ -313,13 +344,16 @@ static void on_caught_up(struct call *call)
                     (unsigned long long)call->node.revision);
 }
 
-/* The first op has checked the permission, and has not waited for changes. */
+/* Runs after the first request to the node, which has checked the client's permission and returned
+ * without waiting for changes.  Decides how the response continues. */
 static void on_first_changes(struct call *call)
 {
     struct watching *watching = call->ctx;
     if (call->op.err != OK) {
         fail(call);
-    } else if (!has_position(call)) { /* this node may only be behind */
+        /* This node may just be lagging.  Let it catch up with the leader before the client's
+         * position is refused. */
+    } else if (!has_position(call)) {
         call_prepare(call, OP_BARRIER);
         call_submit_linearizable(call, on_caught_up);
     } else if ((call->parameters.given & PARAM_WAIT) == 0) {
@@ -362,8 +396,8 @@ static void start_from_now(struct call *call)
     start_watch(call);
 }
 
-/* The keys that the parameters name, as a range and a pattern; copied, since the request ends
- * before the response. */
+/* Allocates the watch's state, and copies the range and the pattern from the query parameters into
+ * it.  The copy is needed because the HTTP request is freed when the stream begins. */
 static void set_range(struct call *call)
 {
     const struct parameters *parameters = &call->parameters;
@@ -379,7 +413,8 @@ static void set_range(struct call *call)
         pattern_narrow(match, narrowed, &lower, &upper);
     struct watching *watching = call->ctx =
         memory_new(sizeof *watching + lower.size + upper.size + is_key + match.size);
-    /* A single key's upper bound is the key plus a zero byte. */
+    /* To watch a single key, the exclusive upper bound is the key plus a zero byte.  That byte is
+     * already there, because memory_new zeroes the buffer. */
     slice_copy(slice_copy(slice_copy(watching->bounds, lower), upper), match);
     watching->watch.match = slice_of(watching->bounds + lower.size + upper.size, match.size);
     watching->watch.lower = slice_of(watching->bounds, lower.size);
@@ -409,13 +444,16 @@ static bool check(const struct parameters *parameters, struct problem *problem)
     return true;
 }
 
-/* A reconnecting browser repeats its request and adds the id of the last event. */
+/* Adapts the parameters for a browser's EventSource.  When it reconnects, it repeats its original
+ * URL and adds the header Last-Event-ID, as REVISION@TIMELINE.  The watch then continues after that
+ * revision.  Returns false if the header is malformed. */
 static bool resume(struct call *call, struct problem *problem)
 {
     struct parameters *parameters = &call->parameters;
     const char *last = http_request_header(call->http, "Last-Event-ID");
     uint64_t revision, timeline = 0;
-    parameters->redirect = false; /* its cookie is for this host */
+    /* Never redirect an EventSource, because the browser sends its cookie only to this host. */
+    parameters->redirect = false;
     if (last == NULL || last[0] == '\0')
         return true;
     size_t size = strcspn(last, "@");

@@ -1,12 +1,15 @@
-/* watch_format.c - formats changes for GET /watch: one JSON line per revision, or the same as
- * server-sent events.  A large revision is split into lines marked "more". */
+/* watch_format.c - formats the output of GET /watch.
+ *
+ * The stream has one line of JSON for each revision.  A large revision is split into several lines,
+ * all but the last with "more":true.  For a browser's EventSource, each line is wrapped in a
+ * server-sent event.  A long poll gets the same objects in one JSON document. */
 #include "watch_format.h"
 
 #include <inttypes.h>
 
-/* ---- the frame of a line */
+/* ---- The beginning and the end of a line */
 
-/* Appends raw text, not a JSON value. */
+/* Appends `text` literally, without the quotes and commas that the JSON writer would add. */
 static void add_text(struct json *out, const char *text)
 {
     out->comma = false;
@@ -14,7 +17,9 @@ static void add_text(struct json *out, const char *text)
     out->comma = false;
 }
 
-/* `revision`: a reconnecting client may resume after it; 0: not a resume point. */
+/* Opens the JSON object of one line.  For server-sent events, `revision` becomes the event's id,
+ * after which a reconnecting browser resumes.  Pass 0 if the client must not resume after this
+ * line. */
 static void begin_line(struct json *out, const struct watch_format *text, uint64_t revision)
 {
     if (text->server_sent && revision > 0) {
@@ -42,7 +47,7 @@ static struct blob *take(struct json *out)
     return blob;
 }
 
-/* ---- changes */
+/* ---- Changes */
 
 uint64_t watch_revision_at(const struct kv_page *changes, size_t at)
 {
@@ -72,11 +77,13 @@ static void write_event(struct json *out, const struct watch_format *text,
     if (change->has_previous)
         json_bytes(out, "previous", change->previous.value);
     else if (text->previous && (change->deleted || change->item.version > 1))
-        json_null(out, "previous"); /* it is compacted */
+        /* The key had an earlier value, but compaction has dropped it. */
+        json_null(out, "previous");
     json_close(out, '}');
 }
 
-/* The events of `revision` from *at on, which is advanced past them. */
+/* Writes the changes of `revision` that begin at the offset *at in `changes`, and advances *at past
+ * them. */
 static void write_events(struct json *out, const struct watch_format *text,
                          const struct kv_page *changes, uint64_t revision, size_t *at)
 {
@@ -87,7 +94,8 @@ static void write_events(struct json *out, const struct watch_format *text,
         write_event(out, text, &change);
 }
 
-/* The members of the revision that begins at *at; its array of events stays open. */
+/* Writes the members "revision" and "events" for the revision that begins at the offset *at, and
+ * advances *at past it.  The caller must close the array "events". */
 static void open_revision(struct json *out, const struct watch_format *text,
                           const struct kv_page *changes, size_t *at)
 {
@@ -97,7 +105,7 @@ static void open_revision(struct json *out, const struct watch_format *text,
     write_events(out, text, changes, revision, at);
 }
 
-/* ---- what is sent */
+/* ---- The lines of a stream */
 
 static void write_position(struct json *out, const struct watch_format *text, uint64_t revision)
 {
@@ -188,7 +196,7 @@ struct blob *watch_format_end(bool server_sent, struct slice error, enum err err
     return take(&out);
 }
 
-/* ---- the response to a long poll */
+/* ---- The response to a long poll */
 
 bool watch_format_poll(struct json *out, const struct watch_format *text,
                        const struct kv_page *changes, uint64_t next_revision)

@@ -1,5 +1,5 @@
-/* watch_format.h - changes as clients get them: lines of JSON, or the same as server-sent events.
- */
+/* watch_format.h - formats changes for the clients of GET /watch, as lines of JSON or as
+ * server-sent events.  Each function that returns a blob gives the caller a new reference. */
 #ifndef API_REST_WATCH_FORMAT_H
 #define API_REST_WATCH_FORMAT_H
 
@@ -8,39 +8,56 @@
 #include <holdfast/kv.h>
 
 struct watch_format {
-    bool server_sent; /* text/event-stream */
-    bool previous;    /* with the values that were replaced */
-    bool keys_only;   /* without values */
+    /* If true, each line is wrapped in a server-sent event (text/event-stream). */
+    bool server_sent;
+    bool previous;  /* If true, each change includes the value that it replaced. */
+    bool keys_only; /* If true, changes are sent without their values. */
+    /* The id of the cluster's history, which changes when the cluster is rebuilt.  A client that
+     * resumes sends it back. */
     uint64_t timeline;
 };
 
-/* An event's id is REVISION@TIMELINE.  After this one, a reconnecting browser gets a listing. */
+/* A server-sent event normally has the id REVISION@TIMELINE, from which a browser resumes.  The
+ * error event for compacted changes has this id instead.  A browser that reconnects with it gets
+ * all current keys first. */
 #define WATCH_ID_LIST_AGAIN "0"
 
-/* The revision of the change at `at`; 0 at the end of the page. */
+/* Returns the revision of the change at the byte offset `at` in `changes`, or 0 at the end of the
+ * page. */
 uint64_t watch_revision_at(const struct kv_page *changes, size_t at);
 
-/* One line for each revision in `changes`; those before `next_revision` are complete.  *open (in
- * and out) is the revision that continues in a later line, or 0.  The caller frees the result. */
+/* Returns one line for each revision in `changes`.  Revisions before `next_revision` are complete,
+ * and the changes of `next_revision` itself continue in a later line.  *open tracks such a partly
+ * sent revision from one call to the next, and is 0 if there is none. */
 struct blob *watch_format_changes(const struct watch_format *text, const struct kv_page *changes,
                                   uint64_t next_revision, uint64_t *open);
-/* The range's keys at a revision (NULL: none in this page), and the line that ends the listing. */
+/* Returns the line for one page of the existing keys at `revision`, for ?initial.  Returns NULL if
+ * the page is empty. */
 struct blob *watch_format_initial(const struct watch_format *text, const struct kv_page *page,
                                   uint64_t revision);
-/* All up to this revision has been sent. */
+/* Returns a line without changes, which tells the client that everything up to `revision` has been
+ * sent.  With `synced`, the line also says that the listing for ?initial is complete. */
 struct blob *watch_format_heartbeat(const struct watch_format *text, uint64_t revision,
-                                    bool synced /* the initial keys are complete */);
-/* The last line: the object `error`, which describes `err`.  `retry_after_s` 0: the default. */
+                                    bool synced);
+/* Returns the last line of a stream that ends with the error `err`.  `error` is the JSON error
+ * object.  A browser is told to reconnect after `retry_after_s` seconds, or after one second if
+ * that is 0. */
 struct blob *watch_format_end(bool server_sent, struct slice error, enum err err,
                               uint64_t retry_after_s);
-/* Begins `out` as the response to a long poll, with the revisions before `next_revision`, and
- * leaves the object open.  False: `changes` is only the beginning of `next_revision` itself; the
- * text then ends inside its events, and watch_format_poll_part continues it. */
+/* Initialises `out` with the response to a long poll, which has the revisions before
+ * `next_revision`.  Returns true if the response is complete except for its closing brace.
+ *
+ * Returns false if `changes` has only the first part of one large revision, `next_revision` itself.
+ * The text then stops inside that revision's array of events, and watch_format_poll_part continues
+ * it. */
 bool watch_format_poll(struct json *out, const struct watch_format *text,
                        const struct kv_page *changes, uint64_t next_revision);
+/* Returns the text for the next changes of `revision` in a long poll's unfinished response.  With
+ * `is_last`, the text also closes the JSON document. */
 struct blob *watch_format_poll_part(const struct watch_format *text, const struct kv_page *changes,
                                     uint64_t revision, bool is_last);
-/* The members that an event shares with a change in GET /history. */
+/* Writes the JSON members of one change, such as "type", "key" and "value", into an open object.
+ * GET /history uses the same members. */
 void watch_write_change(struct json *out, const struct kv_change *change, bool with_value);
 
 #endif

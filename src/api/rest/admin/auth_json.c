@@ -11,7 +11,7 @@ static const char permission_example[] =
     "{\"prefix\":\"app/\",\"access\":\"read\"}, {\"key\":\"a\",\"access\":\"write\"} or "
     "{\"admin\":[\"members\"]}";
 
-/* ---- permissions */
+/* ---- Roles and their permissions */
 
 static bool read_areas(const struct cJSON *first, const char *where, struct auth_permission *out,
                        struct problem *problem)
@@ -151,7 +151,7 @@ void role_write_permissions(struct json *out, const struct auth_role *role)
     }
 }
 
-/* ---- tokens */
+/* ---- Tokens */
 
 static bool read_roles(const struct cJSON *first, struct auth_token *out, struct problem *problem)
 {

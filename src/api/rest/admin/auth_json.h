@@ -1,4 +1,4 @@
-/* auth_json.h - roles and tokens as JSON. */
+/* auth_json.h - converts roles and tokens from and to the JSON of the /auth routes. */
 #ifndef API_REST_ADMIN_AUTH_JSON_H
 #define API_REST_ADMIN_AUTH_JSON_H
 
@@ -9,22 +9,26 @@
 
 struct cJSON;
 
-/* {"permissions":[...]} of a PUT.  The slices are borrowed from `*tree`, which the caller frees (it
- * may be NULL). */
+/* Parses {"permissions":[...]}, the body of PUT /auth/roles/{role}.  The slices in `out` point into
+ * *tree, which the caller frees with cJSON_Delete even after a failure. */
 bool role_read(struct slice body, struct cJSON **tree, struct auth_role *out,
                struct problem *problem);
 
-/* {"name":...,"roles":[...],"ttl":...,"certificate":...} of a POST, likewise.  `*ttl_ms` is 0
- * without a ttl. */
+/* Parses {"name":...,"roles":[...],"ttl":...,"certificate":...}, the body of POST /auth/tokens.
+ * Sets *ttl_ms to 0 if the token never expires.  The slices in `out` point into *tree, which the
+ * caller frees with cJSON_Delete even after a failure. */
 bool token_read(struct slice body, struct cJSON **tree, struct auth_token *out, uint64_t *ttl_ms,
                 struct problem *problem);
 
-/* Checks that the token's name and its role names are valid. */
+/* Returns false, with the error in `problem`, if the token's name or one of its role names is
+ * malformed, or if a role is listed twice.  Does not check that the roles exist. */
 bool token_check(const struct auth_token *token, struct problem *problem);
 
-/* the array's elements */
+/* Writes each permission of the role as an element of a JSON array, which the caller opens and
+ * closes. */
 void role_write_permissions(struct json *out, const struct auth_role *role);
-/* The members that each response about a token has; the caller opens and closes the object. */
+/* Writes the JSON members that describe a token, which never include its secret.  The caller opens
+ * and closes the object. */
 void token_write_members(struct json *out, const struct auth_token *token);
 void token_write_roles(struct json *out, const struct auth_token *token);
 void token_write_expiry(struct json *out, uint64_t expires_ms);

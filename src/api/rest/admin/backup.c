@@ -1,10 +1,11 @@
-/* backup.c - GET /snapshot: a copy of the whole state, for backups.
+/* backup.c - GET /snapshot sends a copy of the whole state, as a backup.
  *
- * An ordinary read comes first, so that everything acknowledged before the request is applied here,
- * or as ?consistency= says. Then the node makes a snapshot, which is sent in chunks, as fast as the
- * client takes it.  The call lives as long as the stream; each chunk is an operation.
+ * The handler first waits like an ordinary read, so by default the backup has every write that was
+ * acknowledged before the request.  Then the node makes a snapshot.  The handler reads it from the
+ * node one chunk at a time, and sends each chunk as fast as the client takes it.
  *
- * Only the client knows whether the backup is good.  It then sends POST /snapshot/verified. */
+ * Only the client knows whether the backup arrived intact.  If it did, the client sends POST
+ * /snapshot/verified, which records the time of the last good backup. */
 #include "../../handlers.h"
 
 #include <holdfast/log.h>
@@ -14,16 +15,17 @@
 
 enum { NUMBER_TEXT = 24, SNAPSHOT_HEADERS = 7 };
 
-/* Stored in call->ctx. */
+/* The state of one download, stored in call->ctx. */
 struct backup {
-    struct http_stream *stream; /* NULL: it is over */
+    struct http_stream *stream; /* The streaming response, or NULL once it has ended. */
     struct backup_open_op file;
     uint64_t offset, began_ms;
 };
 
-/* ---- the body */
+/* ---- Sending the body */
 
-/* The snapshot and the call are released once no read is in flight. */
+/* Ends the response, releases the snapshot and frees the call.  If the node is still reading a
+ * chunk, only the response ends now, and send_chunk calls this function again for the rest. */
 static void end_stream(struct call *call)
 {
     struct backup *backup = call->ctx;
@@ -87,7 +89,7 @@ static void on_close(void *arg)
     end_stream(call);
 }
 
-/* ---- the head */
+/* ---- Making the snapshot and sending the headers */
 
 static void begin_stream(struct call *call)
 {

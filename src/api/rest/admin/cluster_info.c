@@ -1,10 +1,15 @@
-/* cluster_info.c - read-only views of the cluster: /cluster/info, /cluster/members, and
- * /raft/whois for nodes that are discovering their peers. */
+/* cluster_info.c - the read-only routes that describe the cluster: /cluster/info and
+ * /cluster/members for clients, and /raft/whois for other nodes.
+ *
+ * Only the leader knows each member's progress and health, so the first two ask the leader.  If it
+ * does not reply within a second, they answer with what this node knows, and "from_leader" is
+ * false. */
 #include "../../handlers.h"
 
 #include <holdfast/arithmetic.h>
 
-/* The leader's reply.  NULL if it was unreachable; the response then uses the local view. */
+/* Returns what the leader has reported about the members, or NULL if the leader could not be
+ * reached. */
 static const struct leader_view *leader_reply(const struct call *call)
 {
     return call->op.err == OK ? call->op.info.view : NULL;
@@ -126,7 +131,9 @@ static void write_tolerance(struct json *out, const struct node_cluster *cluster
     json_close(out, ']');
 }
 
-/* An upgrade is pending once any member supports a higher version. */
+/* Writes the cluster version and the state of a rolling upgrade.  An upgrade is pending as soon as
+ * one member supports a higher version.  The upgrade waits for the members that are down or do not
+ * support that version yet. */
 static void write_upgrade(struct json *out, const struct node_cluster *cluster,
                           const struct leader_view *info, uint16_t version)
 {
@@ -216,9 +223,12 @@ void cluster_members(struct call *call)
     call_read_members(call, OP_INFO, members_done);
 }
 
-/* ---- /raft/whois: a node without a data directory (--discover) learns that this one belongs to a
- * cluster, its initial members, and which members never started.  A member learns where another
- * one has moved to, and which ones were added */
+/* ---- /raft/whois
+ *
+ * Other nodes ask this route on the raft port.  A node that starts without a data directory
+ * (--discover) learns from it that a cluster exists, who its initial members were, and which
+ * members never started.  An existing member learns from it which members were added, or have moved
+ * to another address. */
 
 static void whois_done(struct call *call)
 {

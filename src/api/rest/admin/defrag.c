@@ -1,7 +1,8 @@
-/* defrag.c - POST /defrag: this node returns the free pages of its files to the file system.
+/* defrag.c - POST /defrag makes this node return the free pages of its LMDB files to the file
+ * system.
  *
- * An ordinary read comes first, so that a compaction that was acknowledged before the request is
- * applied here. */
+ * The handler first waits like an ordinary read.  So this node has applied any compaction that was
+ * acknowledged before the request, and the space which that compaction frees is returned too. */
 #include "../../handlers.h"
 
 static void reply(struct call *call)
@@ -33,6 +34,7 @@ static void on_read_barrier(struct call *call)
 
 void defrag_post(struct call *call)
 {
-    call->parameters.redirect = false; /* it is meant for this node */
+    /* Never redirect to the leader, because the client wants to defragment this very node. */
+    call->parameters.redirect = false;
     call_submit(call, OP_BARRIER, on_read_barrier);
 }

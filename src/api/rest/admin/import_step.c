@@ -1,4 +1,8 @@
-/* import_step.c - POST /import: passes one step of `holdfast etcd-import` to the log. */
+/* import_step.c - POST /import writes one step of `holdfast etcd-import` to the Raft log.
+ *
+ * That tool copies an etcd cluster into this one in many steps, such as "begin" or "apply these
+ * changes".  It sends each step as an encoded command, so the handler only validates the command
+ * and explains a refusal. */
 #include "../../handlers.h"
 #include "../json_reader.h"
 
@@ -20,7 +24,8 @@ static void on_applied(struct call *call)
     const struct command_result *result = op_write_result(&call->op);
     const struct import_step *step = call->ctx;
     enum err err = result != NULL ? result->err : OK;
-    if (err == ERR_CONDITION_FAILED && step->revision == 0) /* --abort */
+    /* Only the step that `holdfast etcd-import --abort` sends has revision 0. */
+    if (err == ERR_CONDITION_FAILED && step->revision == 0)
         call_reject(call, err, "after the cut-over it cannot be aborted", "no import is under way");
     else if (err == ERR_CONDITION_FAILED)
         call_reject(call, err, "import into an empty cluster",
@@ -42,7 +47,8 @@ static void on_applied(struct call *call)
         reply(call, result);
 }
 
-/* A value that no client could write again must not get in this way. */
+/* Checks each imported value against --max-request-size.  Otherwise the import could store a value
+ * that no client is allowed to write back. */
 static bool values_fit(const struct call *call, const struct import_step *step,
                        struct problem *problem)
 {

@@ -1,8 +1,11 @@
-/* member_changes.c - membership changes and leadership transfers.  Any node accepts these requests
- * and forwards them to the leader.  A node that joins sends POST /cluster/members too, to the raft
- * port of any member.
+/* member_changes.c - the handlers that add, remove, promote and replace members, transfer
+ * leadership, and finalize an upgrade.
  *
- * Each handler first resolves the target in the local member list. */
+ * Any node accepts these requests, and forwards them to the leader.  A joining node also sends POST
+ * /cluster/members, to the raft port of any member.
+ *
+ * Each handler takes two steps.  It first reads this node's list of members, to translate names and
+ * addresses in the request into ids.  Then it submits the change. */
 #include "../../handlers.h"
 
 #include "../json_reader.h"
@@ -13,14 +16,15 @@
 
 #include <inttypes.h>
 
-/* ---- resolving a member */
+/* ---- Finding the member that a request names */
 
 static bool parse_id(struct slice text, raft_id *out)
 {
     return text_read_id(text, out) && *out != 0;
 }
 
-/* /cluster/members/{member}[/action]: the part between, if the action follows. */
+/* Finds the member in the path /cluster/members/{member}, and stores its id in the call's
+ * membership change.  The path must end with `action`, which is "/promote", "/replace" or "". */
 static bool path_member(struct call *call, const char *action, struct problem *problem)
 {
     struct slice name = call_path_rest(call);
@@ -33,9 +37,11 @@ static bool path_member(struct call *call, const char *action, struct problem *p
     return member_lookup(call->op.cluster, &query, &call_change_of(call)->id, problem);
 }
 
-/* ---- changes */
+/* ---- Membership changes */
 
-/* A lost member may always be removed, and then the others are a majority again. */
+/* Sends the error of a failed membership change, with a hint that fits its cause.  If the change
+ * would endanger the quorum because of an unhealthy voter, the hint says to remove that voter
+ * first.  The leader always allows the removal of a lost member. */
 static void fail_change(struct call *call)
 {
     const struct op *op = &call->op;
@@ -80,7 +86,9 @@ static void write_configuration(struct json *out, const char *name,
     json_close(out, ']');
 }
 
-/* The id of the affected member.  An id that the leader chose is looked up. */
+/* Returns the id of the member that the change has added or affected.  If the request left the id
+ * to the leader, finds the member in the new configuration `now`, by its incarnation (the random id
+ * of its data directory) or by its address. */
 static raft_id subject_of(const struct member_change *change, const struct configuration *now)
 {
     raft_id id = change->type == MEMBER_REPLACE ? change->new_id : change->id;
@@ -93,7 +101,8 @@ static raft_id subject_of(const struct member_change *change, const struct confi
     return id;
 }
 
-/* A joining node needs the initial members, since it may replay the log from the first entry. */
+/* Sends the response to a completed change.  The response to an addition includes the cluster's
+ * initial members, because a joining node needs them to replay the log from its first entry. */
 static void on_changed(struct call *call)
 {
     if (call->op.err != OK) {
@@ -149,7 +158,8 @@ static const struct json_member_spec body_specs[BODY_MEMBERS] = {
     [BODY_WITNESS] = { "witness", JSON_BOOL },
 };
 
-/* An empty body is equivalent to {}. */
+/* Parses the request's body into `values`, and treats an empty body as {}.  The caller frees *tree,
+ * even after a failure. */
 static bool read_body(struct call *call, struct cJSON **tree, struct json_value *values,
                       struct problem *problem)
 {
@@ -159,7 +169,8 @@ static bool read_body(struct call *call, struct cJSON **tree, struct json_value 
     if (body.size == 0)
         return true;
     *tree = json_parse(body, problem);
-    if (*tree != NULL && call->from_node) /* a later release may say more about itself */
+    /* A joining node may run a later release that sends more members, so ignore unknown ones. */
+    if (*tree != NULL && call->from_node)
         json_drop_unknown(*tree, body_specs, BODY_MEMBERS);
     return *tree != NULL && json_read_object(*tree, body_specs, BODY_MEMBERS, "", values, problem);
 }
@@ -178,9 +189,10 @@ static bool read_address(const struct json_value *value, struct member_change *c
 
 enum { RECENT_CONTACT_MS = 1000 };
 
-/* A joining node may take over the name of the member that it replaces, even if other members have
- * that name too.  Any other name must be unused.  The leader handles a learner that rejoins from
- * the same address. */
+/* Returns false, with the error in `problem`, if another member already has the name that a joining
+ * node asks for.  There are two exceptions.  A node may take the name of the member that it
+ * replaces, even if other members have that name too.  And a learner at the node's own address is
+ * taken for an earlier attempt to join, which the leader handles. */
 static bool name_is_free(const struct node_cluster *cluster, struct slice name,
                          const struct member_change *change, struct problem *problem)
 {
@@ -190,7 +202,8 @@ static bool name_is_free(const struct node_cluster *cluster, struct slice name,
     for (uint32_t i = 0; replaced != NULL && i < cluster->n; i++)
         if (members[i].replaces == replaced->id && members[i].id != change->new_id &&
             strcmp(members[i].raft_addr, change->raft_addr) != 0)
-            replaced = NULL; /* another node is taking over that member's place and name */
+            /* Another node is already replacing that member, and takes over its name. */
+            replaced = NULL;
     if (replaced != NULL && slice_equal(name, slice_text(replaced->name)))
         return true;
     for (uint32_t i = 0; i < cluster->n; i++) {
@@ -198,7 +211,9 @@ static bool name_is_free(const struct node_cluster *cluster, struct slice name,
             members[i].id == change->new_id ||
             (!members[i].voter && strcmp(members[i].raft_addr, change->raft_addr) == 0))
             continue;
-        /* A request from the member's own address is from that member, after losing its disk. */
+        /* If the member with this name is running at another address, do not suggest replacing it.
+         * A request from the member's own address comes from that member itself, after it has lost
+         * its disk. */
         if (members[i].silence_ms < RECENT_CONTACT_MS &&
             strcmp(members[i].raft_addr, change->raft_addr) != 0)
             return problem_set(problem, ERR_MEMBER_EXISTS, "choose another name: --id=NAME",
@@ -212,8 +227,9 @@ static bool name_is_free(const struct node_cluster *cluster, struct slice name,
     return true;
 }
 
-/* A node that lost its disk replaces itself by name.  If it never got to announce that name, only
- * its address identifies it. */
+/* A node that has lost its disk asks to replace the member with its own name.  If it never
+ * announced that name to the cluster, no member has the name.  In that case this function finds the
+ * unnamed member at the node's address, stores its id in change->id, and returns true. */
 static bool find_unnamed_self(const struct node_cluster *cluster, const struct json_value *values,
                               struct member_change *change)
 {
@@ -231,7 +247,8 @@ static bool find_unnamed_self(const struct node_cluster *cluster, const struct j
     return false;
 }
 
-/* The voter that the joining node was before it lost its data; 0: none. */
+/* Returns the id of the voter that a joining node was before it lost its data, or 0 if there is
+ * none.  That voter has the same address, and either the same name or no name yet. */
 static raft_id find_former_self(const struct node_cluster *cluster, const struct json_value *name,
                                 const char *raft_addr, raft_id new_id)
 {
@@ -271,8 +288,9 @@ static bool read_add(const struct node_cluster *cluster, const struct json_value
                                            .joiner_addr = change->raft_addr };
     if (values[BODY_REPLACE].present && !member_lookup(cluster, &replaced, &change->id, problem) &&
         !find_unnamed_self(cluster, values, change)) {
-        /* A replacement that lost its disk restarts with a stale --replace: report the current
-         * id. */
+        /* The member to replace is unknown.  The node may have replaced it long ago, lost its disk,
+         * and restarted with the old --replace flag.  If a member has the node's name, name_is_free
+         * overwrites the error with one that gives that member's id. */
         if (values[BODY_NAME].present && problem->err == ERR_NO_MEMBER)
             name_is_free(cluster, values[BODY_NAME].text, change, problem);
         return false;
@@ -281,7 +299,9 @@ static bool read_add(const struct node_cluster *cluster, const struct json_value
            name_is_free(cluster, values[BODY_NAME].text, change, problem);
 }
 
-/* A joining node states its versions; an operator who adds a member need not know them. */
+/* Returns false, with the error in `problem`, if the new member's program cannot work in this
+ * cluster.  A joining node must state its versions.  An operator who adds a member may omit
+ * them. */
 static bool is_compatible(const struct call *call, const struct json_value *values,
                           struct problem *problem)
 {
@@ -299,8 +319,10 @@ static bool is_compatible(const struct call *call, const struct json_value *valu
     return true;
 }
 
-/* A joining node must present a certificate for the address that it requests.  If this node has
- * fetched the request and sent it to itself, it has checked that already. */
+/* Returns false, with the error in `problem`, if a joining node's TLS certificate does not cover
+ * the raft address that it asks for.  A request can also come from this node itself, which has
+ * fetched it from the joining node and already checked that certificate.  Such a request needs a
+ * certificate for this node's own address. */
 static bool certificate_matches(const struct call *call, const struct member_change *change,
                                 struct problem *problem)
 {
@@ -391,13 +413,12 @@ static void promote_or_replace(struct call *call)
     submit_or_fail(call, good, &problem);
 }
 
-/* POST /cluster/members/{member}/promote and /replace. */
 void members_post(struct call *call)
 {
     call_read_members(call, OP_STATUS, promote_or_replace);
 }
 
-/* ---- the leader */
+/* ---- Transferring leadership */
 
 static void transfer_leader(struct call *call)
 {
@@ -419,7 +440,7 @@ void members_leader(struct call *call)
     call_read_members(call, OP_STATUS, transfer_leader);
 }
 
-/* ---- the cluster version */
+/* ---- Finalizing an upgrade, which raises the cluster version */
 
 static void finalize(struct call *call)
 {

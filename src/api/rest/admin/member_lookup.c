@@ -18,14 +18,16 @@ struct matches {
     const struct node_member *at[MEMBERS_MAX];
 };
 
-/* A member that has never started has an empty name, which an empty text must not match. */
+/* Returns true if `text` is the member's name or raft address.  An empty `text` matches nothing,
+ * although a member that has never started has an empty name. */
 static bool matches_text(const struct node_member *member, struct slice text)
 {
     return text.size > 0 && (slice_equal(text, slice_text(member->name)) ||
                              slice_equal(text, slice_text(member->raft_addr)));
 }
 
-/* Whether `member` is the unwanted one of two matches of which one replaces the other. */
+/* During a replacement, both the old member and its successor may be among the matches.  Returns
+ * true if `member` is the one of such a pair that the query does not mean. */
 static bool is_other_side_of_replacement(const struct matches *matches,
                                          const struct node_member *member, bool prefers_successor)
 {
@@ -70,7 +72,8 @@ static bool refuse_ambiguous(const struct matches *matches, struct slice text,
                        COUNTED(matches->n, "member"), list);
 }
 
-/* A member's id takes precedence over a name that looks like it, so that an id always works. */
+/* If the text is both one member's id and another member's name, the id wins.  So every member can
+ * always be named by its id. */
 bool member_lookup(const struct node_cluster *cluster, const struct member_query *query,
                    raft_id *out, struct problem *problem)
 {

@@ -7,18 +7,20 @@
 #include <holdfast/node.h>
 
 struct member_query {
-    struct slice text; /* an id, a name or a raft address */
+    struct slice text; /* The member's id, name or raft address, as the request gives it. */
     /* While a learner replaces a member, the two may share a name and an address.  The query then
-     * means the learner if this is set, and otherwise the member that is being replaced. */
+     * means the learner if this flag is set, and otherwise the member that is being replaced. */
     bool prefers_successor;
-    /* Set if a joining node names the member that it replaces.  That node never means itself, and
-     * of several members with one name, it means the one at its own address. */
+    /* The id and address of a joining node that names the member it replaces, and otherwise 0 and
+     * NULL.  The joining node itself never matches.  If several members have the name, the member
+     * at the joining node's address is chosen. */
     raft_id joiner_id;
     const char *joiner_addr;
 };
 
-/* Fails with ERR_NO_MEMBER if no member matches, and with ERR_BAD_REQUEST if several do.  Any
- * well-formed id is accepted, because it may be the id of a member that has left. */
+/* Stores the id of the member that `query` names in *out.  Fails with ERR_NO_MEMBER if no member
+ * matches, and with ERR_BAD_REQUEST if several do.  Any well-formed id is accepted, because it may
+ * be the id of a member that has left. */
 bool member_lookup(const struct node_cluster *cluster, const struct member_query *query,
                    raft_id *out, struct problem *problem);
 

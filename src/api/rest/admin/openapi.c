@@ -1,9 +1,13 @@
-/* openapi.c - GET /openapi.json: the API as OpenAPI 3.1.
+/* openapi.c - GET /openapi.json describes the REST API in OpenAPI 3.1.
  *
- * Paths, methods, parameters and the need for an identity come from the route table.  The file
- * openapi.json is the rest of the document, with "operations" in place of "paths".  Each names its
- * "route", and what it "takes" (or "may_take") and "returns": JSON by the name of a schema, other
- * bodies by their media type.  A route without an operation is left out. */
+ * Paths, methods, query parameters and the need for authentication come from the route table, so
+ * they cannot get out of date.  The rest comes from the file src/api/openapi.json, which is
+ * compiled into the program.
+ *
+ * That file has an object "operations" in place of OpenAPI's "paths".  Each operation names its
+ * "route" by label, the body that it "takes" (or "may_take"), and what it "returns".  A JSON body
+ * is given by the name of its schema, and any other body by its media type.  A route without an
+ * operation is left out of the document. */
 #include "../../handlers.h"
 
 #include <holdfast/panic.h>
@@ -21,7 +25,7 @@ static const char *text_of(const cJSON *object, const char *name)
     return cJSON_GetStringValue(cJSON_GetObjectItem(object, name));
 }
 
-/* Creates the member if it is missing. */
+/* Returns the member `name` of `parent`, after adding it as an empty object if it is missing. */
 static cJSON *object_in(cJSON *parent, const char *name)
 {
     cJSON *found = cJSON_GetObjectItem(parent, name);
@@ -100,7 +104,9 @@ static void add_operation(cJSON *paths, const struct route *route, const cJSON *
 {
     const cJSON *takes = cJSON_GetObjectItem(entry, "takes");
     const cJSON *body = takes != NULL ? takes : cJSON_GetObjectItem(entry, "may_take");
-    const char *variant = text_of(entry, "path"); /* of a route that serves several */
+    /* A route that serves several paths, such as .../promote and .../replace, has one entry for
+     * each, with an explicit "path". */
+    const char *variant = text_of(entry, "path");
     char method[WORD_MAX], path[WORD_MAX];
     int n = sscanf(route->label, "%127s %127[^?]", method, path);
     ASSERT(n == 2);
@@ -122,7 +128,8 @@ static void add_operation(cJSON *paths, const struct route *route, const cJSON *
     add_responses(object_in(operation, "responses"), route, cJSON_GetObjectItem(entry, "returns"));
 }
 
-/* NULL: out of memory. */
+/* Builds the whole OpenAPI document, and returns its text in a new allocation.  Returns NULL if
+ * memory runs out. */
 static char *describe(const struct api *api)
 {
     cJSON *document = cJSON_ParseWithLength((const char *)api_openapi_json, api_openapi_json_size);
@@ -142,7 +149,8 @@ static char *describe(const struct api *api)
 void openapi_get(struct call *call)
 {
     static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
-    static char *cached; /* until the process exits */
+    /* The document is built for the first request, and kept until the process exits. */
+    static char *cached;
     pthread_mutex_lock(&mutex);
     if (cached == NULL)
         cached = describe(call->worker->api);

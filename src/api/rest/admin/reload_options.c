@@ -1,5 +1,5 @@
-/* reload_options.c - POST /admin/reload: the node reads its options, certificates and keys again.
- */
+/* reload_options.c - POST /admin/reload makes the node read its options, certificates and keys
+ * again.  The reload must run on the node's thread, so the call moves there and back. */
 #include "../../handlers.h"
 
 struct reload {

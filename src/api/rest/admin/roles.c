@@ -1,10 +1,13 @@
-/* roles.c - /auth/roles: named sets of permissions.  The state keeps each as the command that made
- * it. */
+/* roles.c - the handlers of /auth/roles.  A role is a named set of permissions.
+ *
+ * The replicated state stores each role as the encoded command that set it.  So role_decode reads
+ * both a stored role and the command of a PUT. */
 #include "../../handlers.h"
 #include "../json_reader.h"
 #include "auth_json.h"
 
-/* The name after /auth/roles/.  False: the call has been answered. */
+/* Sets *name to the role's name in the path /auth/roles/{role}.  If the name is invalid, sends the
+ * error response and returns false. */
 static bool path_name(struct call *call, struct slice *name)
 {
     *name = call_path_rest(call);

@@ -1,7 +1,8 @@
-/* tokens.c - /auth/tokens and /auth/whoami.
+/* tokens.c - the handlers of /auth/tokens and /auth/whoami.
  *
- * The node that is asked for a token makes its secret, and shows it once: only the id and a digest
- * enter the log. */
+ * The node that receives POST /auth/tokens generates the token's secret, and shows it only in that
+ * one response.  The Raft log and the state get only the token's id and a digest of the secret, so
+ * a lost secret cannot be recovered. */
 #include "../../handlers.h"
 #include "../json_reader.h"
 #include "auth_json.h"
@@ -143,7 +144,8 @@ static void on_own_token_read(struct call *call)
                      &token, list);
 }
 
-/* Root has full access, and so has any client while auth is off. */
+/* A root token has full access, and so has every client while authentication is off.  Neither has a
+ * stored token to look up, so the response describes a made-up token with the role root. */
 void tokens_whoami(struct call *call)
 {
     bool is_root = call->op.credential.kind == CREDENTIAL_ROOT;
