@@ -7,28 +7,41 @@
 
 #include <stdlib.h>
 
+static enum err fail_to_start(const struct api *api, char *message)
+{
+    snprintf(message, HTTP_MESSAGE_MAX, "cannot start %u HTTP threads", api->config.http_threads);
+    return ERR_IO;
+}
+
 /* Creates and starts all workers.  workers[0] runs on the node's event loop, and listens on the
  * client port only if there are no HTTP threads.  Otherwise workers[1] opens that port, and the
  * later workers share it. */
 static enum err start_workers(struct api *api, char *message)
 {
     unsigned threads = api->config.http_threads;
-    bool good = threads == 0 || task_inbox_init(&api->inbox, api->base);
-    enum err err = OK;
-    for (unsigned i = 0; i <= threads && good && err == OK; i++) {
-        struct worker *worker = &api->workers[api->n_workers++];
-        good = worker_init(worker, api, i == 0 ? api->base : NULL);
-        if (good && (i > 0 || threads == 0))
-            err = worker_listen(worker, i > 1 ? &api->workers[1] : NULL, message);
+    if (threads > 0 && !task_inbox_init(&api->inbox, api->base))
+        return fail_to_start(api, message);
+    for (unsigned i = 0; i <= threads; i++) {
+        struct worker *worker = &api->workers[i];
+        api->n_workers++;
+        if (!worker_init(worker, api, i == 0 ? api->base : NULL))
+            return fail_to_start(api, message);
+        if (i == 0 && threads > 0)
+            continue;
+        const struct worker *port_owner = i > 1 ? &api->workers[1] : NULL;
+        enum err err = worker_listen(worker, port_owner, message);
+        if (err != OK)
+            return err;
     }
-    if (good && err == OK && api->config.probes_listen != NULL)
-        err = worker_listen_probes(&api->workers[0], message);
-    for (unsigned i = 0; i <= threads && good && err == OK; i++)
-        good = worker_start(&api->workers[i]);
-    if (good)
-        return err;
-    snprintf(message, HTTP_MESSAGE_MAX, "cannot start %u HTTP threads", threads);
-    return ERR_IO;
+    if (api->config.probes_listen != NULL) {
+        enum err err = worker_listen_probes(&api->workers[0], message);
+        if (err != OK)
+            return err;
+    }
+    for (unsigned i = 0; i <= threads; i++)
+        if (!worker_start(&api->workers[i]))
+            return fail_to_start(api, message);
+    return OK;
 }
 
 enum err api_new(struct event_base *base, const struct api_config *config, struct node *node,
@@ -90,7 +103,10 @@ bool api_idle(struct api *api)
     uint64_t calls = 0;
     for (unsigned i = 0; i < api->n_workers; i++)
         calls += atomic_load_explicit(&api->workers[i].n_calls, memory_order_relaxed);
-    return calls == 0 && budget_victim(&api->buffers).held == 0;
+    /* If even the largest holder of connection buffers has none, no response is still being sent.
+     */
+    bool all_sent = budget_victim(&api->buffers).held == 0;
+    return calls == 0 && all_sent;
 }
 
 void api_detach(struct api *api)

@@ -59,7 +59,8 @@ void call_on_stop(struct call *call, void (*stop)(struct call *))
 
 void call_stop_streams(struct worker *worker)
 {
-    for (struct call *call; (call = TAILQ_FIRST(&worker->streams)) != NULL;) {
+    while (!TAILQ_EMPTY(&worker->streams)) {
+        struct call *call = TAILQ_FIRST(&worker->streams);
         void (*stop)(struct call *) = call->stop;
         call_on_stop(call, NULL);
         stop(call);
@@ -185,7 +186,8 @@ static void record_token_validity(struct call *call)
     bool is_known = call->op.identity != NULL && call->op.identity[0] != '\0';
     if (admission != NULL && (is_known || call->op.err == ERR_UNAUTHENTICATED))
         admission_set_verified(admission, &call->op.credential, is_known);
-    if (is_known && call->has_client && !(call->client_key & CLIENT_IDENTITY) && call->http != NULL)
+    bool counts_by_address = call->has_client && !(call->client_key & CLIENT_IDENTITY);
+    if (is_known && counts_by_address && call->http != NULL)
         call_set_client(call);
     if (admission != NULL && is_known && call->op.credential.login.key != 0)
         admission_renew_login(admission, &call->op.credential, call_wall_ms(call));
@@ -206,8 +208,9 @@ static void confirm_token(struct op *op)
                        /* The node changes CONSISTENCY_AVAILABLE to a weaker consistency if it had
                         * to fall back on its local state. */
                        op->read.consistency == CONSISTENCY_AVAILABLE);
-    if (op->err == OK && (saw_latest || op->type == OP_WATCH) && op->need.identity &&
-        (op->need.areas & AREA_AUTH) == 0)
+    bool has_verified = op->err == OK && op->need.identity && (saw_latest || op->type == OP_WATCH);
+    bool administers_auth = (op->need.areas & AREA_AUTH) != 0;
+    if (has_verified && !administers_auth)
         op->credential.is_confirmed = true;
 }
 
@@ -291,7 +294,8 @@ static void submit_due_copying(struct api *api)
     if (api->copying.is_submitting)
         return;
     api->copying.is_submitting = true;
-    for (struct call *call; (call = api->copying.due) != NULL;) {
+    while (api->copying.due != NULL) {
+        struct call *call = api->copying.due;
         api->copying.due = call->copying.next_due;
         uint64_t now_ms = call_now_ms(call);
         uint64_t wait_ms = admission_bytes_wait_ms(api->config.admission, call->client_key,
@@ -359,9 +363,9 @@ static void submit_with(struct call *call, const struct parameters *parameters,
 {
     struct op *op = &call->op;
     call->finish = finish;
-    op->at_leader =
-        parameters->redirect && (op_is_write(op) || op->type == OP_CHANGE ||
-                                 (op_is_read(op) && parameters->consistency != CONSISTENCY_STALE));
+    bool needs_leader = op_is_write(op) || op->type == OP_CHANGE ||
+                        (op_is_read(op) && parameters->consistency != CONSISTENCY_STALE);
+    op->at_leader = parameters->redirect && needs_leader;
     op->deadline_ms = call_now_ms(call) + parameters->timeout_ms;
     op->read.consistency = parameters->consistency;
     op->read.min_revision = parameters->min_revision;
@@ -478,7 +482,8 @@ struct members {
 
 void call_read_members(struct call *call, enum op_type type, void (*finish)(struct call *))
 {
-    struct members *members = call->ctx = memory_new(sizeof *members);
+    struct members *members = memory_new(sizeof *members);
+    call->ctx = members;
     call->op.cluster = &members->cluster;
     call_submit(call, type, finish);
 }
@@ -531,8 +536,9 @@ bool path_strip_suffix(struct slice *rest, const char *suffix)
 
 void call_limit_timeout(struct call *call)
 {
-    if (call->parameters.timeout_ms > 1000)
-        call->parameters.timeout_ms = 1000;
+    enum { SHORT_TIMEOUT_MS = 1000 };
+    if (call->parameters.timeout_ms > SHORT_TIMEOUT_MS)
+        call->parameters.timeout_ms = SHORT_TIMEOUT_MS;
 }
 
 /* ---- The node's status */

@@ -150,7 +150,7 @@ struct call {
     uint64_t held[API_BUDGETS];
     /* True if the call has been chosen to end, because other clients need the memory or the watch
      * that it holds. */
-    bool gives_way;
+    bool is_evicted;
     bool is_metered; /* True if the call's bytes count against its client's rate limit. */
     /* The size of the request's URL and body, as counted by the rate limit. */
     size_t metered_bytes;
@@ -180,9 +180,11 @@ struct call {
 
     /* A handler sets the remaining fields to add headers to the response. */
     uint64_t etag; /* The revision to send as ETag, or 0 for no ETag. */
-    bool is_read;  /* If true, the response has the header Holdfast-Consistency. */
-    /* True if the request's Accept header chose the body's format, so the response needs "Vary:
-     * Accept". */
+    /* True if the call has read data.  Unless the read was linearizable, the response
+     * then has the header Holdfast-Consistency. */
+    bool is_read;
+    /* True if the request's Accept header chose between JSON and the raw value.  The two forms
+     * then get different ETags. */
     bool is_negotiated;
     /* If true, CORS headers allow the web page at `origin` to send and receive cookies. */
     bool allows_cookie;
@@ -191,7 +193,7 @@ struct call {
     /* The value of Retry-After in a 429 or 503.  If 0, one second is sent. */
     uint64_t retry_after_s;
     const char *allow;
-    const char *policy; /* The value of Content-Security-Policy, or NULL. */
+    const char *content_security_policy;
     /* The request's Origin header if that web page may read the response (CORS), and otherwise
      * NULL. */
     const char *origin;
@@ -324,7 +326,7 @@ const char *call_etag(const struct call *call, char out[ETAG_TEXT_MAX]);
  * Only needed for a response that is not sent with call_reply*. */
 void call_record_response(struct call *call, int status, uint64_t size);
 /* Counts bytes of a streaming response against the client's limit on bytes per second. */
-void call_charge(struct call *call, uint64_t bytes);
+void call_count_sent_bytes(struct call *call, uint64_t bytes);
 
 /* Describes an error response.  Every JSON error has a code, a message, a hint, "retryable" and an
  * outcome.  The fields from `has_revision` on add optional members. */
@@ -378,7 +380,7 @@ void call_write_problem(struct json *out, const struct problem *problem, uint64_
 /* Answers a call that is still open at shutdown with ERR_SHUTTING_DOWN, and ends it. */
 void call_abandon(struct call *call);
 
-/* Adds Holdfast-Node, Holdfast-Leader, Holdfast-Revision and Holdfast-Term to `headers`. */
+/* Adds Holdfast-Node, Holdfast-Leader and Holdfast-Revision to `headers`. */
 void reply_common_headers(const struct worker *worker, bool secure,
                           const struct node_status *status, struct reply_headers *headers);
 void reply_write_time(struct json *out, const char *name,

@@ -38,8 +38,9 @@ void budgets_check(struct worker *worker)
 {
     for (enum api_budget which = BUDGET_MEMORY; which <= BUDGET_WATCHES; which++)
         if (budget_victim(&worker->api->budgets[which]).excess > 0 &&
-            !evtimer_pending(worker->give_way, NULL))
-            evtimer_add(worker->give_way, &(struct timeval){ .tv_usec = GIVE_WAY_MS * 1000 });
+            !evtimer_pending(worker->eviction_timer, NULL))
+            evtimer_add(worker->eviction_timer,
+                        &(struct timeval){ .tv_usec = EVICTION_DELAY_MS * 1000 });
 }
 
 /* ---- What each call holds */
@@ -90,12 +91,18 @@ static uint64_t cost_of_write(const struct call *call)
 bool call_hold_op(struct call *call)
 {
     const struct op *op = &call->op;
-    enum api_budget which = op->type == OP_WATCH ? BUDGET_WATCHES
-                            : op_is_write(op)    ? BUDGET_WRITES
-                                                 : BUDGET_READS;
-    if (!call->has_client || (which == BUDGET_READS && !op_is_read(op) && op->type != OP_DEFRAG))
+    enum api_budget which;
+    if (!call->has_client)
         return true;
-    if (which == BUDGET_WATCHES && call->gives_way)
+    if (op->type == OP_WATCH)
+        which = BUDGET_WATCHES;
+    else if (op_is_write(op))
+        which = BUDGET_WRITES;
+    else if (op_is_read(op) || op->type == OP_DEFRAG)
+        which = BUDGET_READS;
+    else
+        return true;
+    if (which == BUDGET_WATCHES && call->is_evicted)
         return false;
     if (call_hold(call, which, which == BUDGET_WRITES ? cost_of_write(call) : 1))
         return true;

@@ -8,7 +8,7 @@
 /* How long a shared budget may stay overdrawn before calls are ended to make room, and the pause
  * between two such rounds.  It is long enough for the node to end the watches that the previous
  * round cancelled. */
-enum { GIVE_WAY_MS = 250 };
+enum { EVICTION_DELAY_MS = 250 };
 
 void budgets_init(struct api *api);
 
@@ -26,7 +26,7 @@ bool call_hold_op(struct call *call);
 void call_release_op(struct call *call);
 
 /* If the budget for memory or for watches is overdrawn, starts the worker's timer that ends calls
- * of the largest holder (give_way.c). */
+ * of the largest holder (evict_calls.c). */
 void budgets_check(struct worker *worker);
 /* Records for the log and the metrics that this budget has caused a request to be refused or
  * ended. */

@@ -2,7 +2,7 @@
  * their limits, starts its thread, and shuts it down.  Each complete request becomes a struct call
  * here, and goes on to routes.c. */
 #include "client_budgets.h"
-#include "give_way.h"
+#include "evict_calls.h"
 #include "handlers.h"
 
 #include <holdfast/admission.h>
@@ -50,10 +50,14 @@ static bool on_cancel(void *arg, struct http_request *request, enum http_cancel_
     struct call *call = http_request_user(request);
     (void)arg;
     call->hung_up = call->hung_up || why == HTTP_HUNG_UP;
-    bool may_end =
-        op_is_read(&call->op) || call->op.type == OP_WATCH ||
-        (call->hung_up && (call->op.type == OP_BACKUP_OPEN || call->op.type == OP_DEFRAG)) ||
-        (op_is_write(&call->op) && why == HTTP_CONNECTION_NEEDED);
+    const struct op *op = &call->op;
+    bool may_end;
+    if (op_is_write(op))
+        may_end = why == HTTP_CONNECTION_NEEDED;
+    else if (op->type == OP_BACKUP_OPEN || op->type == OP_DEFRAG)
+        may_end = call->hung_up;
+    else
+        may_end = op_is_read(op) || op->type == OP_WATCH;
     if (may_end)
         atomic_store_explicit(&call->op.cancelled, true, memory_order_relaxed);
     return may_end;
@@ -232,7 +236,7 @@ static void on_refresh(int fd, short what, void *worker)
     budgets_check(worker);
 }
 
-static bool init_worker(struct worker *worker)
+static bool init_own_loop(struct worker *worker)
 {
     const struct timeval interval = { 0, REFRESH_MS * 1000 };
     worker->has_thread = true;
@@ -265,22 +269,21 @@ bool worker_init(struct worker *worker, struct api *api, struct event_base *base
     /* Fill the cached status.  No worker thread runs yet, so the node answers before this call
      * returns. */
     worker_node_status(worker);
-    if (base == NULL && !init_worker(worker))
+    if (base == NULL && !init_own_loop(worker))
         return false;
-    worker->give_way = evtimer_new(worker->base, give_way, worker);
-    return worker->give_way != NULL;
+    worker->eviction_timer = evtimer_new(worker->base, evict_calls, worker);
+    return worker->eviction_timer != NULL;
 }
 
 void worker_fini(struct worker *worker)
 {
-    struct call *call;
     worker->stopping = true;
-    while ((call = TAILQ_FIRST(&worker->calls)) != NULL)
-        call_abandon(call);
+    while (!TAILQ_EMPTY(&worker->calls))
+        call_abandon(TAILQ_FIRST(&worker->calls));
     http_server_free(worker->http);
     http_server_free(worker->probes);
-    if (worker->give_way != NULL)
-        event_free(worker->give_way);
+    if (worker->eviction_timer != NULL)
+        event_free(worker->eviction_timer);
     if (worker->base != worker->api->base) {
         task_outbox_fini(&worker->from_main);
         task_outbox_fini(&worker->to_main);

@@ -83,11 +83,11 @@ struct worker {
     /* The calls with a streaming response, which must be ended at shutdown (call_on_stop). */
     struct call_list streams;
     /* A timer that runs while a shared budget is overdrawn.  It ends calls of the client that holds
-     * the most (give_way.c). */
-    struct event *give_way;
+     * the most (evict_calls.c). */
+    struct event *eviction_timer;
     /* The highest revision that this worker has returned for a write in etcd's API.  Serializable
      * reads wait for it, so that a client sees its own writes. */
-    uint64_t written;
+    uint64_t written_revision;
     /* The length of `calls`.  It is atomic because api_idle reads it on the node's thread. */
     atomic_uint_fast64_t n_calls;
 

@@ -23,7 +23,9 @@ static uint64_t fingerprint(const struct call *call)
     sum = checksum(sum, header(call, "If-Match"));
     sum = checksum(sum, header(call, "If-None-Match"));
     sum = checksum(sum, http_request_body(call->http));
-    return checksum(call->route->methods, slice_text(call->route->path)) << 48 | sum >> 16;
+    enum { ROUTE_BITS = 16 };
+    uint64_t route_sum = checksum(call->route->methods, slice_text(call->route->path));
+    return route_sum << (64 - ROUTE_BITS) | sum >> ROUTE_BITS;
 }
 
 bool idempotency_read(struct call *call, struct problem *problem)

@@ -34,7 +34,9 @@ static void clear_waiter(void *ctx)
 
 void *lock_queue_new_waiter(struct call *call, size_t size, struct slice name)
 {
-    struct lock_waiter *waiter = call->ctx = memory_new(size + name.size + LOCK_KEY_SUFFIX_MAX + 1);
+    size_t key_buffer_size = name.size + LOCK_KEY_SUFFIX_MAX + 1;
+    struct lock_waiter *waiter = memory_new(size + key_buffer_size);
+    call->ctx = waiter;
     char *key = (char *)waiter + size;
     slice_copy(key, name);
     waiter->suffix = strcpy(key + name.size, "/");
@@ -72,8 +74,11 @@ static bool is_interrupted(struct call *call)
 static bool is_candidate(const struct lock_waiter *waiter, const struct kv_item *item)
 {
     size_t skip = waiter->prefix.size;
-    return memchr((const char *)item->key.data + skip, '/', item->key.size - skip) == NULL &&
-           (item->lease == lock_key_lease(item->key) || lock_key_is_unambiguous(item->key));
+    bool is_nested =
+        memchr((const char *)item->key.data + skip, '/', item->key.size - skip) != NULL;
+    if (is_nested)
+        return false;
+    return item->lease == lock_key_lease(item->key) || lock_key_is_unambiguous(item->key);
 }
 
 static void on_listed(struct call *call)
@@ -165,14 +170,14 @@ void lock_queue_abandon(struct call *call)
     if (waiter->position == 0)
         return;
     struct kv_op dequeue = { KV_DELETE, .key = waiter->key, .condition = CONDITION_REVISION,
-                             .revision = waiter->written };
+                             .revision = waiter->written_revision };
     struct kv_op is_first =
         guard(waiter->prefix, ASPECT_CREATE_REVISION, RELATION_GTE, waiter->position);
     is_first.scope = SCOPE_PREFIX;
     const struct kv_op unless_first[] = { is_first, dequeue };
     /* This call created the key.  The delete's condition fails if a retry has written the key
      * since. */
-    if (waiter->written == waiter->position)
+    if (waiter->written_revision == waiter->position)
         lock_queue_clean_up(call, command_encode_program(&dequeue, 1));
     else if (waiter->counts_all_keys)
         lock_queue_clean_up(call, command_encode_txn(unless_first, 1, 0, 1));
@@ -238,7 +243,8 @@ static void examine_key(struct lock_waiter *waiter, const struct kv_item *item)
                (!waiter->found_predecessor || position > waiter->predecessor_position)) {
         blob_unref(waiter->predecessor);
         waiter->predecessor = blob_new(item->key.size + 1);
-        *(char *)mempcpy(waiter->predecessor->data, item->key.data, item->key.size) = '\0';
+        memcpy(waiter->predecessor->data, item->key.data, item->key.size);
+        waiter->predecessor->data[item->key.size] = '\0';
         waiter->found_predecessor = true;
         waiter->predecessor_position = position;
         waiter->predecessor_lease = item->lease;
@@ -279,7 +285,7 @@ static void on_entered(struct call *call)
     const struct command_result *result = call->op.write.result;
     if (call->op.err == OK && result->n > 0 && result->results[result->n - 1].type == KV_SET) {
         waiter->position = result->results[result->n - 1].create_revision;
-        waiter->written = result->results[result->n - 1].revision;
+        waiter->written_revision = result->results[result->n - 1].revision;
     }
     if (!is_interrupted(call))
         find_predecessor(call);
@@ -294,11 +300,16 @@ static void on_entered(struct call *call)
 void lock_queue_enter(struct call *call, struct slice value)
 {
     struct lock_waiter *waiter = call->ctx;
-    struct slice key = waiter->key = lock_queue_key(waiter, waiter->lease);
+    struct slice key = lock_queue_key(waiter, waiter->lease);
+    waiter->key = key;
     struct kv_op ops[] = { guard(key, ASPECT_EXISTS, RELATION_EQ, 1),
                            guard(key, ASPECT_LEASE, RELATION_EQ, waiter->lease),
                            { KV_SET, .key = key, .lease = waiter->lease, .value = value } };
-    uint32_t first = waiter->counts_all_keys ? 0 : 2;
+    /* A comparison that fails skips the next operation.  So a missing key goes straight to the
+     * write, and a key with another lease skips the write. */
     ops[0].skip = ops[1].skip = 1;
-    call_write(call, command_encode_program(ops + first, 3 - first), on_entered);
+    if (waiter->counts_all_keys)
+        call_write(call, command_encode_program(ops, 3), on_entered);
+    else
+        call_write(call, command_encode_program(&ops[2], 1), on_entered);
 }

@@ -65,7 +65,7 @@ struct lock_waiter {
     /* The create revision of `key`, which a retry does not change.  0 until the waiter is in the
      * queue. */
     uint64_t position;
-    uint64_t written; /* The revision at which this call wrote `key`. */
+    uint64_t written_revision; /* The revision at which this call wrote `key`. */
     /* The watch on the predecessor.  The handler may reuse it once `done` has been called. */
     struct watch_cursor watch;
 

@@ -337,11 +337,14 @@ static bool read_if_match(struct slice text, struct kv_op *op, struct problem *p
         op->condition = CONDITION_EXISTS;
         return true;
     }
-    size_t tail = strlen(ETAG_RAW_END);
-    if (text.size <= tail || memcmp(bytes + text.size - tail, ETAG_RAW_END, tail) != 0)
-        tail = 1;
-    if (text.size > 1 + tail && bytes[0] == '"' && bytes[text.size - 1] == '"' &&
-        slice_number(slice_of(bytes + 1, text.size - 1 - tail), &op->revision) &&
+    size_t suffix_size = strlen(ETAG_RAW_END);
+    bool is_raw_etag = text.size > suffix_size &&
+                       memcmp(bytes + text.size - suffix_size, ETAG_RAW_END, suffix_size) == 0;
+    if (!is_raw_etag)
+        suffix_size = strlen("\"");
+    bool is_quoted = text.size > 1 + suffix_size && bytes[0] == '"' && bytes[text.size - 1] == '"';
+    if (is_quoted &&
+        slice_number(slice_of(bytes + 1, text.size - 1 - suffix_size), &op->revision) &&
         op->revision > 0) {
         op->condition = CONDITION_REVISION;
         return true;
@@ -361,8 +364,11 @@ bool parameters_condition(const struct http_request *request, const struct param
     struct kv_op found[3] = { 0 };
     size_t n = 0;
 
-    if (if_match != NULL && !read_if_match(slice_text(if_match), &found[n++], problem))
-        return false;
+    if (if_match != NULL) {
+        if (!read_if_match(slice_text(if_match), &found[n], problem))
+            return false;
+        n++;
+    }
     if (if_none_match != NULL) {
         if (strcmp(if_none_match, "*") != 0)
             return problem_set(problem, ERR_BAD_REQUEST,

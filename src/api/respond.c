@@ -46,13 +46,22 @@ const char *reply_row_name(const struct api *api, size_t row)
     return row == api->n_routes + ROW_ETCD ? "etcd" : "none";
 }
 
-static void count(struct call *call, int status)
+/* Returns the index in worker->counts at which the call's response is counted. */
+static size_t row_of(const struct call *call)
+{
+    const struct api *api = call->worker->api;
+    if (call->route == NULL)
+        return api->n_routes + ROW_NONE;
+    if (call->rpc != NULL)
+        return api->n_routes + ROW_ETCD;
+    return (size_t)(call->route - api->routes);
+}
+
+static void record_metrics(struct call *call, int status)
 {
     struct worker *worker = call->worker;
     const struct api *api = worker->api;
-    size_t route = call->route == NULL ? api->n_routes + ROW_NONE
-                   : call->rpc != NULL ? api->n_routes + ROW_ETCD
-                                       : (size_t)(call->route - api->routes);
+    size_t route = row_of(call);
     enum route_class class = call->route != NULL ? call->route->class : CLASS_OTHER;
     size_t slot = 0;
 
@@ -73,7 +82,7 @@ static const char *digits_of(uint64_t number, char out[TEXT_NUMBER_MAX])
     return text_number(number, out).data;
 }
 
-static void add(struct reply_headers *h, const char *name, const char *value)
+static void add_header(struct reply_headers *h, const char *name, const char *value)
 {
     ASSERT(h->n < sizeof h->at / sizeof h->at[0]);
     h->at[h->n++] = (struct http_header){ name, value };
@@ -88,20 +97,22 @@ const char *api_url_scheme(const struct api *api, bool secure)
 void reply_common_headers(const struct worker *worker, bool secure,
                           const struct node_status *status, struct reply_headers *h)
 {
-    add(h, "Holdfast-Node", worker->api->identity.name);
+    add_header(h, "Holdfast-Node", worker->api->identity.name);
     if (status->leader_http[0] != '\0') {
         stpcpy(stpcpy(h->leader, api_url_scheme(worker->api, secure)), status->leader_http);
-        add(h, "Holdfast-Leader", h->leader);
+        add_header(h, "Holdfast-Leader", h->leader);
     }
     if (node_status_has_revision(status))
-        add(h, "Holdfast-Revision", digits_of(status->revision, h->revision));
+        add_header(h, "Holdfast-Revision", digits_of(status->revision, h->revision));
 }
 
 const char *call_etag(const struct call *call, char out[ETAG_TEXT_MAX])
 {
     char digits[TEXT_NUMBER_MAX];
-    stpcpy(slice_copy(stpcpy(out, "\""), text_number(call->etag, digits)),
-           call->is_negotiated && call->parameters.raw ? ETAG_RAW_END : "\"");
+    bool is_raw_variant = call->is_negotiated && call->parameters.raw;
+    char *end = stpcpy(out, "\"");
+    end = slice_copy(end, text_number(call->etag, digits));
+    stpcpy(end, is_raw_variant ? ETAG_RAW_END : "\"");
     return out;
 }
 
@@ -113,30 +124,31 @@ const char *call_etag(const struct call *call, char out[ETAG_TEXT_MAX])
 static void add_browser_headers(const struct call *call, int status, struct reply_headers *h)
 {
     if (http_request_method(call->http) & (HTTP_GET | HTTP_HEAD))
-        add(h, "Cache-Control", "no-store");
+        add_header(h, "Cache-Control", "no-store");
     if (call->cookie != NULL)
-        add(h, "Set-Cookie", call->cookie);
+        add_header(h, "Set-Cookie", call->cookie);
     if (call->origin == NULL)
         return;
-    add(h, "Vary", "Origin");
-    add(h, "Access-Control-Allow-Origin", call->origin);
-    add(h, "Access-Control-Expose-Headers", "*");
+    add_header(h, "Vary", "Origin");
+    add_header(h, "Access-Control-Allow-Origin", call->origin);
+    add_header(h, "Access-Control-Expose-Headers", "*");
     if (call->allows_cookie)
-        add(h, "Access-Control-Allow-Credentials", "true");
+        add_header(h, "Access-Control-Allow-Credentials", "true");
     /* A 204 answers a CORS preflight.  Browsers do not let the wildcard "*" cover Authorization,
      * and ignore the wildcard altogether in a request with cookies.  So list the headers and the
      * method that those requests need. */
     if (status == 204) {
-        add(h, "Access-Control-Allow-Methods", call->allows_cookie ? "DELETE" : "*");
-        add(h, "Access-Control-Allow-Headers", "*, Authorization, Last-Event-ID");
+        add_header(h, "Access-Control-Allow-Methods", call->allows_cookie ? "DELETE" : "*");
+        add_header(h, "Access-Control-Allow-Headers", "*, Authorization, Last-Event-ID");
     }
 }
 
 static void add_call_headers(const struct call *call, int status, struct reply_headers *h)
 {
-    /* Each header adds about 4 % to the instructions of a GET, so the default is not repeated. */
+    /* Each header adds about 4 % to the instructions of a GET, so a linearizable read,
+     * which is the default, does not send this header. */
     if (call->is_read && call->parameters.consistency != CONSISTENCY_LINEARIZABLE) {
-        add(h, "Holdfast-Consistency", consistency_names[call->parameters.consistency]);
+        add_header(h, "Holdfast-Consistency", consistency_names[call->parameters.consistency]);
         if (call->parameters.consistency == CONSISTENCY_STALE && call->op.err == OK &&
             status == 200) {
             if (call->op.read.staleness_ms == UINT64_MAX)
@@ -144,30 +156,30 @@ static void add_call_headers(const struct call *call, int status, struct reply_h
             else
                 snprintf(h->staleness, sizeof h->staleness, "%llums",
                          (unsigned long long)call->op.read.staleness_ms);
-            add(h, "Holdfast-Staleness", h->staleness);
+            add_header(h, "Holdfast-Staleness", h->staleness);
         }
     }
     if (call->etag > 0)
-        add(h, "ETag", call_etag(call, h->etag));
+        add_header(h, "ETag", call_etag(call, h->etag));
     if (call->replayed)
-        add(h, "Idempotency-Replayed", "true");
+        add_header(h, "Idempotency-Replayed", "true");
     if (call->nosniff)
-        add(h, "X-Content-Type-Options", "nosniff");
-    if (call->policy != NULL)
-        add(h, "Content-Security-Policy", call->policy);
+        add_header(h, "X-Content-Type-Options", "nosniff");
+    if (call->content_security_policy != NULL)
+        add_header(h, "Content-Security-Policy", call->content_security_policy);
     if (trace_exists(&call->trace)) {
         trace_format(&call->trace, h->trace);
-        add(h, "traceparent", h->trace);
+        add_header(h, "traceparent", h->trace);
     }
     if (call->allow != NULL)
-        add(h, "Allow", call->allow);
+        add_header(h, "Allow", call->allow);
     if (call->location != NULL)
-        add(h, "Location", call->location);
+        add_header(h, "Location", call->location);
     if (status == 401)
-        add(h, "WWW-Authenticate", "Bearer realm=\"holdfast\"");
+        add_header(h, "WWW-Authenticate", "Bearer realm=\"holdfast\"");
     if (status == 429 || status == 503)
-        add(h, "Retry-After",
-            digits_of(call->retry_after_s > 0 ? call->retry_after_s : 1, h->retry_after));
+        add_header(h, "Retry-After",
+                   digits_of(call->retry_after_s > 0 ? call->retry_after_s : 1, h->retry_after));
 }
 
 /* Sends ERR_OVERLOADED in place of a response that does not fit into the memory limit for responses
@@ -190,8 +202,8 @@ static void fail_memory_limit(struct call *call)
 
 void call_record_response(struct call *call, int status, uint64_t size)
 {
-    count(call, status);
-    call_charge(call, size);
+    record_metrics(call, status);
+    call_count_sent_bytes(call, size);
     audit_response(call, status);
 }
 
@@ -227,17 +239,17 @@ struct http_stream *call_reply_stream(struct call *call, const char *content_typ
 
     make_headers(call, 200, &headers);
     for (size_t i = 0; i < n_more; i++)
-        add(&headers, more[i].name, more[i].value);
+        add_header(&headers, more[i].name, more[i].value);
     if (size == HTTP_STREAM_LIVE)
         /* Tell a proxy such as nginx to pass on each part at once, instead of buffering the
          * stream. */
-        add(&headers, "X-Accel-Buffering", "no");
+        add_header(&headers, "X-Accel-Buffering", "no");
     call_record_response(call, 200, size);
     return http_reply_stream(call_take_request(call), content_type, headers.at, headers.n, size,
                              events);
 }
 
-void call_charge(struct call *call, uint64_t bytes)
+void call_count_sent_bytes(struct call *call, uint64_t bytes)
 {
     if (call->is_metered)
         admission_charge(call->worker->api->config.admission, call->client_key, bytes,
@@ -331,6 +343,13 @@ void reply_write_time(struct json *out, const char *name, uint64_t time_ms)
     json_text(out, name, text);
 }
 
+static const char *outcome_text(enum outcome outcome)
+{
+    if (outcome == OUTCOME_APPLIED)
+        return "applied";
+    return outcome == OUTCOME_NOT_APPLIED ? "not_applied" : "unknown";
+}
+
 static void write_error(struct json *out, const char *code, const char *message, const char *hint,
                         bool retryable, const struct failure *failure)
 {
@@ -340,10 +359,7 @@ static void write_error(struct json *out, const char *code, const char *message,
     json_text(out, "message", message);
     json_text(out, "hint", hint);
     json_bool(out, "retryable", retryable);
-    json_text(out, "outcome",
-              failure->outcome == OUTCOME_APPLIED       ? "applied"
-              : failure->outcome == OUTCOME_NOT_APPLIED ? "not_applied"
-                                                        : "unknown");
+    json_text(out, "outcome", outcome_text(failure->outcome));
     if (failure->branch != NULL)
         json_text(out, "branch", failure->branch);
     if (failure->has_operation)
@@ -391,10 +407,10 @@ void call_fail_with(struct call *call, const struct failure *failure)
     /* If a write's outcome is unknown, the write may still be applied.  A retry is then safe only
      * with an idempotency key. */
     bool has_key = call->idempotency.key.size > 0;
-    write_error(&out, err_name(err), problem->message, hint_of(problem, failure->outcome, has_key),
-                err_retryable(err) && !failure->is_final &&
-                    (has_key || failure->outcome == OUTCOME_NOT_APPLIED),
-                failure);
+    bool is_retry_safe = has_key || failure->outcome == OUTCOME_NOT_APPLIED;
+    bool retryable = err_retryable(err) && !failure->is_final && is_retry_safe;
+    const char *hint = hint_of(problem, failure->outcome, has_key);
+    write_error(&out, err_name(err), problem->message, hint, retryable, failure);
     call->worker->errors[err]++;
     if (call->is_event_source &&
         (err_retryable(err) || err == ERR_COMPACTED || err == ERR_INTERNAL))
@@ -449,25 +465,31 @@ void call_fail_err(struct call *call, enum err err, const char *message)
     call_reject(call, err, "", "%s", message);
 }
 
+enum { WHERE_SIZE = 40 };
+
 /* Records in `failure` which operation of a batch or transaction failed, given its index in the
  * command.  Also writes the start of the error message to `where`, such as `"then", operation 2: `.
  * A failed comparison gets no number, because one comparison in the JSON may have become several in
  * the command. */
 static void find_operation(const struct call *call, const struct command *command, uint32_t index,
-                           struct failure *failure, char where[40])
+                           struct failure *failure, char where[WHERE_SIZE])
 {
+    /* The command of a transaction has the comparisons, the "then" branch, one operation that skips
+     * the "else" branch, and the "else" branch. */
     uint32_t else_index = call->is_txn ? call->n_if + call->n_then + 1 : command->n;
     failure->key = command->ops[index].key;
     failure->has_operation = index >= call->n_if;
     failure->operation = index < else_index ? index - call->n_if : index - else_index;
-    if (call->is_txn)
-        failure->branch = index < call->n_if ? "if" : index < else_index ? "then" : "else";
+    if (call->is_txn && index < call->n_if)
+        failure->branch = "if";
+    else if (call->is_txn)
+        failure->branch = index < else_index ? "then" : "else";
     if (!failure->has_operation)
-        snprintf(where, 40, "\"if\": ");
+        snprintf(where, WHERE_SIZE, "\"if\": ");
     else if (failure->branch != NULL)
-        snprintf(where, 40, "\"%s\", operation %u: ", failure->branch, failure->operation);
+        snprintf(where, WHERE_SIZE, "\"%s\", operation %u: ", failure->branch, failure->operation);
     else
-        snprintf(where, 40, "operation %u: ", failure->operation);
+        snprintf(where, WHERE_SIZE, "operation %u: ", failure->operation);
 }
 
 /* Sends the error for a write that the state machine refused, for example because its condition
@@ -479,11 +501,13 @@ static void fail_result(struct call *call)
     struct failure failure = { .problem = &problem, .outcome = OUTCOME_NOT_APPLIED };
     struct command command;
     const struct kv_op *op = NULL;
-    char where[40] = "";
+    char where[WHERE_SIZE] = "";
 
-    if (command_decode(blob_slice(call->op.write.command), call->worker->ops, &command) == OK &&
-        result->failed_op < command.n && command.ops[result->failed_op].type != KV_SKIP &&
-        result->err != ERR_KEY_REUSED && result->err != ERR_KEYS_FULL)
+    bool is_idempotency_error = result->err == ERR_KEY_REUSED || result->err == ERR_KEYS_FULL;
+    bool is_decoded =
+        command_decode(blob_slice(call->op.write.command), call->worker->ops, &command) == OK;
+    if (is_decoded && !is_idempotency_error && result->failed_op < command.n &&
+        command.ops[result->failed_op].type != KV_SKIP)
         op = &command.ops[result->failed_op];
     if (call->route->class == CLASS_BATCH && op != NULL)
         find_operation(call, &command, result->failed_op, &failure, where);
@@ -598,8 +622,8 @@ static void redirect_to_leader(struct call *call)
         struct slice part = slice_of(from, (size_t)((stop != NULL ? stop : end) - from));
         if (part.size > 0 && !slice_equal(part, slice_text("redirect")) &&
             !slice_has_prefix(part, slice_text("redirect="))) {
-            *at++ = separator;
-            at = slice_copy(at, part);
+            *at = separator;
+            at = slice_copy(at + 1, part);
             separator = '&';
         }
         from = stop != NULL ? stop + 1 : end;
@@ -660,10 +684,12 @@ void call_fail_op(struct call *call)
                     fault->why);
     /* A write's outcome also becomes unknown before its timeout if the leader changes.  The
      * clocks are rounded to milliseconds, so only a clearly shorter wait shows that. */
+    enum { CLOCK_ROUNDING_MS = 2 };
     uint64_t waited_ms = (call_now_us(call) - call->started_us) / 1000;
+    bool ended_early = waited_ms + CLOCK_ROUNDING_MS < call->parameters.timeout_ms;
     if (op->err == ERR_TIMEOUT && op_is_write(op) && op->outcome == OUTCOME_UNKNOWN)
         problem_set(&problem, op->err, "",
-                    waited_ms + 2 < call->parameters.timeout_ms
+                    ended_early
                         ? "the leader changed before the write was confirmed; it may still be "
                           "applied"
                         : "the write was not confirmed in %ums; it may still be applied",

@@ -243,11 +243,14 @@ static const struct route *find_route(struct http_request *request, bool from_no
 static bool needs_origin(const struct call *call)
 {
     const struct route *route = call->route;
-    return call->rpc != NULL ||
-           (route != NULL && (route->needs == NEEDS_PROBE || route->needs == NEEDS_DISCOVERY ||
-                              route->handle == health_get || route->handle == metrics_get)) ||
-           (!call->is_probe && !call_may_omit_credential(call) &&
-            http_request_certificate(call->http) == NULL);
+    bool is_monitoring =
+        route != NULL && (route->needs == NEEDS_PROBE || route->needs == NEEDS_DISCOVERY ||
+                          route->handle == health_get || route->handle == metrics_get);
+    if (call->rpc != NULL || is_monitoring)
+        return true;
+    /* A browser sends a client certificate by itself, so a certificate is no protection. */
+    return !call->is_probe && !call_may_omit_credential(call) &&
+           http_request_certificate(call->http) == NULL;
 }
 
 /* Returns false, with the error in `problem`, if the request comes from a web page that may not use

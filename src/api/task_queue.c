@@ -26,7 +26,7 @@ void task_inbox_run(struct task_inbox *inbox)
     eventfd_t count;
     check_eventfd(eventfd_read(inbox->fd, &count));
     job_queue_take(&inbox->queue, &tasks);
-    for (struct task *task; (task = job_list_pop(&tasks)) != NULL;)
+    for (struct task *task = job_list_pop(&tasks); task != NULL; task = job_list_pop(&tasks))
         task->run(task);
 }
 

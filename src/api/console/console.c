@@ -50,8 +50,9 @@ void console_get(struct call *call)
         return;
     }
     call->nosniff = true;
-    call->policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "
-                   "connect-src 'self'; base-uri 'none'; form-action 'none'; "
-                   "frame-ancestors 'none'; require-trusted-types-for 'script'";
+    call->content_security_policy =
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "
+        "connect-src 'self'; base-uri 'none'; form-action 'none'; "
+        "frame-ancestors 'none'; require-trusted-types-for 'script'";
     call_reply(call, 200, file->type, slice_of(file->data, *file->size));
 }

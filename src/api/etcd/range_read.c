@@ -478,7 +478,7 @@ void range_allow_stale(struct call *call)
     call->parameters.consistency = CONSISTENCY_SERIALIZABLE;
     /* A member of etcd answers a write after it has applied it; our followers answer earlier. */
     if (call_node(call)->leader != 0)
-        call->parameters.min_revision = call->worker->written;
+        call->parameters.min_revision = call->worker->written_revision;
 }
 
 void range_measure(struct call *call, struct range_read *range, void (*done)(struct call *))

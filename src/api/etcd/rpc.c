@@ -235,8 +235,8 @@ bool rpc_failed(struct call *call, uint32_t n_results)
         rpc_fail(call, error_of(ERR_INTERNAL, "cannot decode the leader's response"));
         return true;
     }
-    if (op->write.result->revision > call->worker->written)
-        call->worker->written = op->write.result->revision;
+    if (op->write.result->revision > call->worker->written_revision)
+        call->worker->written_revision = op->write.result->revision;
     return false;
 }
 

@@ -114,7 +114,7 @@ static void write_json(struct call *call, struct json *out)
         stream->in_line = out->data[out->size - 1] != '\n';
         stream->comma = out->comma;
     }
-    call_charge(call, out->size);
+    call_count_sent_bytes(call, out->size);
     json_fini(out);
 }
 
@@ -122,7 +122,7 @@ static void write_grpc(struct call *call, uint64_t message_size, encode_fn *enco
 {
     struct blob *piece = blob_new(encoded_size(encode, arg));
     encode(&(struct encoder){ .at = piece->data }, arg);
-    call_charge(call, piece->size);
+    call_count_sent_bytes(call, piece->size);
     if (!grpc_send_piece(call->rpc->grpc, message_size, piece))
         rpc_fail(call, ETCD_VIEW_CHANGED);
 }

@@ -12,7 +12,8 @@ enum { CURSOR_VERSION = 2, CURSOR_HEAD = 1 + 8 + 8, CURSOR_OVERHEAD = CURSOR_HEA
 uint64_t cursor_digest(uint64_t cluster, const struct list_query *query)
 {
     const struct slice parts[] = { query->prefix, query->start, query->end };
-    uint64_t digest = cluster ^ (query->descending ? 0x9e3779b97f4a7c15u : 0);
+    const uint64_t descending_salt = 0x9e3779b97f4a7c15u; /* Any constant but 0 would do. */
+    uint64_t digest = cluster ^ (query->descending ? descending_salt : 0);
 
     for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
         digest = checksum(digest + parts[i].size, parts[i].size > 0 ? parts[i] : slice_of("", 0));
@@ -51,10 +52,12 @@ bool cursor_decode(uint64_t digest, struct slice text, unsigned char *key, struc
     unsigned char bytes[BASE64_DECODED_MAX(CURSOR_TEXT_MAX)];
     size_t size = 0;
 
-    if (text.size > CURSOR_TEXT_MAX || !base64_decode(BASE64_URL, text, bytes, &size) ||
-        size <= CURSOR_OVERHEAD || size > CURSOR_BYTES_MAX || bytes[0] != CURSOR_VERSION ||
-        little_endian_get(bytes + size - 8, 8) !=
-            checksum(CURSOR_VERSION, slice_of(bytes, size - 8)))
+    bool is_base64 = text.size <= CURSOR_TEXT_MAX && base64_decode(BASE64_URL, text, bytes, &size);
+    bool is_well_formed = is_base64 && size > CURSOR_OVERHEAD && size <= CURSOR_BYTES_MAX &&
+                          bytes[0] == CURSOR_VERSION;
+    bool is_intact = is_well_formed && little_endian_get(bytes + size - 8, 8) ==
+                                           checksum(CURSOR_VERSION, slice_of(bytes, size - 8));
+    if (!is_intact)
         return problem_set(
             problem, ERR_BAD_REQUEST,
             "pass the previous page's \"cursor\" unchanged, or omit it to start over",

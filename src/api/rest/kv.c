@@ -154,10 +154,11 @@ static void hint_put_example(const struct call *call, struct problem *problem)
         host != NULL && strlen(host) < 80 &&
         strspn(host, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-:[]") ==
             strlen(host);
+    if (!plain)
+        target = slice_text("/kv/hello");
     char url[200];
     snprintf(url, sizeof url, "%s%s%.*s", api_url_scheme(call->worker->api, call->is_secure),
-             host_plain ? host : "localhost:8001", plain ? (int)target.size : 9,
-             plain ? (const char *)target.data : "/kv/hello");
+             host_plain ? host : "localhost:8001", (int)target.size, (const char *)target.data);
     snprintf(problem->hint, sizeof problem->hint,
              "curl -X PUT '%s' -d '{\"value\":\"world\"}'  or  curl -X PUT '%s%craw' -d world", url,
              url, strchr(url, '?') != NULL ? '&' : '?');

@@ -42,23 +42,33 @@ void kv_write_item(struct json *out, const struct kv_item *item, bool with_value
     json_close(out, '}');
 }
 
-void kv_write_keys(struct json *out, const char *name, const char *name_b64,
-                   const struct kv_page *page, bool only_folders)
+/* Writes the array `name` with the page's keys that are text, or with those that are not.  Returns
+ * true if the page also has keys of the other kind. */
+static bool write_key_array(struct json *out, const char *name, const struct kv_page *page,
+                            bool only_prefixes, bool wants_text)
 {
     struct kv_item item;
-    bool has_binary = false;
-    for (int pass = 0; pass < (has_binary ? 2 : 1); pass++) {
-        json_open(out, pass == 0 ? name : name_b64, '[');
-        for (size_t at = 0; kv_page_next(page, &at, &item);) {
-            if (only_folders && item.revision != 0)
-                continue;
-            if (json_is_text(item.key) == (pass == 0))
-                json_bytes(out, NULL, item.key);
-            else
-                has_binary = true;
-        }
-        json_close(out, ']');
+    bool has_others = false;
+    json_open(out, name, '[');
+    for (size_t at = 0; kv_page_next(page, &at, &item);) {
+        bool is_prefix = item.revision == 0;
+        if (only_prefixes && !is_prefix)
+            continue;
+        if (json_is_text(item.key) == wants_text)
+            json_bytes(out, NULL, item.key);
+        else
+            has_others = true;
     }
+    json_close(out, ']');
+    return has_others;
+}
+
+void kv_write_keys(struct json *out, const char *name, const char *name_b64,
+                   const struct kv_page *page, bool only_prefixes)
+{
+    bool has_binary = write_key_array(out, name, page, only_prefixes, true);
+    if (has_binary)
+        write_key_array(out, name_b64, page, only_prefixes, false);
 }
 
 /* Sends `item` as JSON or as the raw value, or sends 304 if the client already has it.  `ttl_ms`
@@ -90,7 +100,7 @@ static void reply_item(struct call *call, struct kv_item *item, const struct key
 
 /* The result of the GET, and the client's credential.  Both are saved here while call->op is reused
  * to ask for the time to live. */
-struct saved {
+struct saved_get {
     struct kv_item item;
     struct key_lease lease;
     struct credential credential;
@@ -100,7 +110,7 @@ struct saved {
 
 static void on_ttl_read(struct call *call)
 {
-    struct saved *saved = call->ctx;
+    struct saved_get *saved = call->ctx;
     /* ERR_NO_LEASE means that the lease expired just after the read, so the remaining time is 0. */
     bool known = call->op.err == OK || call->op.err == ERR_NO_LEASE;
     call->op.credential = saved->credential;
@@ -111,9 +121,9 @@ static void on_ttl_read(struct call *call)
 static void query_ttl(struct call *call)
 {
     struct op *op = &call->op;
-    struct saved *saved;
-    call->ctx = saved = memory_new(sizeof *saved + op->get.item.value.size);
-    *saved = (struct saved){ op->get.item, op->get.lease, op->credential, op->identity };
+    struct saved_get *saved = memory_new(sizeof *saved + op->get.item.value.size);
+    call->ctx = saved;
+    *saved = (struct saved_get){ op->get.item, op->get.lease, op->credential, op->identity };
     saved->item.value = slice_of(saved->value, op->get.item.value.size);
     slice_copy(saved->value, op->get.item.value);
     op->credential =

@@ -83,7 +83,8 @@ void lease_get(struct call *call)
     uint64_t id, revision;
     if (!read_id(call, "", &id))
         return;
-    struct lease_query *query = call->ctx = memory_new(sizeof *query + cursor.size);
+    struct lease_query *query = memory_new(sizeof *query + cursor.size);
+    call->ctx = query;
     query->digest = call->worker->api->identity.cluster ^ id;
     if ((call->parameters.given & PARAM_CURSOR) &&
         !cursor_decode(query->digest, cursor, query->key, &query->after, &revision, &problem))

@@ -64,7 +64,8 @@ static bool check_cursor(const struct list_query *query, struct problem *problem
 static void get_page(struct call *call)
 {
     const struct parameters *parameters = &call->parameters;
-    struct list *list = call->ctx = memory_new(sizeof *list + parameters->cursor.size);
+    struct list *list = memory_new(sizeof *list + parameters->cursor.size);
+    call->ctx = list;
     uint64_t revision = parameters->revision;
     struct problem problem;
     struct list_query query = {

@@ -80,7 +80,8 @@ static void reply_locked(struct call *call)
 {
     struct problem problem;
     struct failure failure = { .problem = &problem, .outcome = OUTCOME_NOT_APPLIED };
-    if ((failure.has_holder = call->op.type == OP_GET && call->op.err == OK))
+    failure.has_holder = call->op.type == OP_GET && call->op.err == OK;
+    if (failure.has_holder)
         failure.holder = call->op.get.item.value;
     problem_set(&problem, ERR_LOCK_HELD, "wait for it with ?wait=30s",
                 call->replayed && !failure.has_holder
@@ -112,9 +113,10 @@ static void refuse(struct call *call)
 static bool end_unshared_lease(struct call *call)
 {
     const struct lock_waiter *waiter = call->ctx;
-    if (call->idempotency.key.size == 0)
-        lock_queue_clean_up(call, command_encode_end_lease(waiter->lease));
-    return call->idempotency.key.size == 0;
+    if (call->idempotency.key.size > 0)
+        return false;
+    lock_queue_clean_up(call, command_encode_end_lease(waiter->lease));
+    return true;
 }
 
 static void fail(struct call *call)
@@ -320,11 +322,13 @@ static void read_values(struct call *call)
         call->op.get.item.key = call->op.get.key;
         kv_page_add(&lock->waiter.items, &call->op.get.item);
     }
-    if (lock->n_read < lock->n_oldest && lock->waiter.items.size < PAGE_BYTES_MAX)
-        read_candidate(call, lock->oldest[lock->n_read++].lease, call->op.read.seen_revision,
-                       read_values);
-    else
+    if (lock->n_read == lock->n_oldest || lock->waiter.items.size >= PAGE_BYTES_MAX) {
         reply_state(call);
+        return;
+    }
+    uint64_t lease = lock->oldest[lock->n_read].lease;
+    lock->n_read++;
+    read_candidate(call, lease, call->op.read.seen_revision, read_values);
 }
 
 void lock_get(struct call *call)

@@ -187,7 +187,8 @@ void past_compact(struct call *call)
             "curl http://localhost:8001/compact -d '{\"to\":\"2h\",\"dry_run\":true}'");
         return;
     }
-    struct compaction *compaction = call->ctx = memory_new(sizeof *compaction);
+    struct compaction *compaction = memory_new(sizeof *compaction);
+    call->ctx = compaction;
     compaction->dry_run = values[DRY_RUN].present && values[DRY_RUN].count != 0;
     call_resolve(call, to, on_resolved);
 }

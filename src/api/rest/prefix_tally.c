@@ -25,9 +25,11 @@ static void rank(struct tally_ranking *ranking, struct slice name, struct tally_
     if (ranking->n == TALLY_ROWS_MAX) {
         if (score <= rows[ranking->n - 1].score)
             return;
-        blob_unref(rows[--ranking->n].name);
+        ranking->n--;
+        blob_unref(rows[ranking->n].name);
     }
-    size_t at = ranking->n++;
+    size_t at = ranking->n;
+    ranking->n++;
     for (; at > 0 && rows[at - 1].score < score; at--)
         rows[at] = rows[at - 1];
     rows[at] = (struct tally_row){ blob_copy(name), sum, score };
@@ -41,7 +43,8 @@ static struct tally_sum close_prefixes(struct prefix_tally *tally, size_t size)
 {
     struct tally_sum before = tally->before_last;
     while (tally->depth > 0 && tally->stack[tally->depth - 1].size > size) {
-        const struct open_prefix *prefix = &tally->stack[--tally->depth];
+        tally->depth--;
+        const struct open_prefix *prefix = &tally->stack[tally->depth];
         struct slice name = slice_of(tally->last, prefix->size);
         before = prefix->before;
         struct tally_sum sum = { tally->total.keys - before.keys,
@@ -82,7 +85,8 @@ bool prefix_tally_add(struct prefix_tally *tally, struct slice key, uint32_t val
         return false;
     size_t shared = shared_prefix_size(tally, key);
     struct tally_sum before = close_prefixes(tally, shared);
-    if (shared > (tally->depth > 0 ? tally->stack[tally->depth - 1].size : tally->base_size))
+    size_t longest_open = tally->depth > 0 ? tally->stack[tally->depth - 1].size : tally->base_size;
+    if (shared > longest_open)
         push_prefix(tally, (struct open_prefix){ shared, before });
 
     uint64_t bytes = KEY_OVERHEAD + key.size + value_size;

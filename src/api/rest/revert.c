@@ -26,16 +26,22 @@ static void clear_reverting(void *ctx)
 
 /* ---- The response */
 
+static const char *action_name(uint64_t action)
+{
+    if (action == REVERT_PUT)
+        return "put";
+    return action == REVERT_DELETE ? "delete" : "skip";
+}
+
+/* Writes the sample of affected keys in a revert's result.  Each item carries its enum
+ * revert_action in the field `version`. */
 static void write_keys(struct json *out, struct slice items)
 {
     struct kv_item item;
     json_open(out, "keys", '[');
     while (kv_items_next(&items, &item)) {
         json_open(out, NULL, '{');
-        json_text(out, "action",
-                  item.version == REVERT_PUT      ? "put"
-                  : item.version == REVERT_DELETE ? "delete"
-                                                  : "skip");
+        json_text(out, "action", action_name(item.version));
         json_bytes(out, "key", item.key);
         json_close(out, '}');
     }
@@ -181,7 +187,8 @@ static bool read_revert(struct reverting *out, struct problem *problem)
 
 void revert_post(struct call *call)
 {
-    struct reverting *reverting = call->ctx = memory_new(sizeof *reverting);
+    struct reverting *reverting = memory_new(sizeof *reverting);
+    call->ctx = reverting;
     struct problem problem;
     call->clear_ctx = clear_reverting;
     reverting->tree = kv_parse_body(call, &problem);

@@ -90,13 +90,16 @@ static bool add_comparison(struct reading *r, enum kv_aspect aspect, enum kv_rel
     if (!check_capacity(r->txn, r->problem) ||
         !problem_check_size(r->problem, r->where, "value", value->text.size, VALUE_SIZE_MAX))
         return false;
-    struct kv_op *op = &r->txn->ops[r->txn->n_if++];
+    struct kv_op *op = &r->txn->ops[r->txn->n_if];
+    r->txn->n_if++;
     *op = r->op;
     op->aspect = aspect;
     op->relation = relation;
     op->value = value->text;
     op->number = aspect == ASPECT_NUMBER ? (uint64_t)value->integer : value->count;
-    op->holds_if_empty &= aspect != ASPECT_COUNT;
+    /* Other comparisons hold for a prefix without keys, but a count must be compared with 0. */
+    if (aspect == ASPECT_COUNT)
+        op->holds_if_empty = false;
     return true;
 }
 
@@ -119,9 +122,11 @@ static bool read_aspect(struct reading *r, unsigned member, const struct cJSON *
     if (!json_read_object(any, specs, RELATIONS, where, values, r->problem))
         return false;
     for (unsigned i = 0; i < RELATIONS; i++) {
-        some |= values[i].present;
-        if (values[i].present && !add_comparison(r, aspects[member].aspect,
-                                                 (enum kv_relation)(RELATION_EQ + i), &values[i]))
+        if (!values[i].present)
+            continue;
+        some = true;
+        enum kv_relation relation = (enum kv_relation)(RELATION_EQ + i);
+        if (!add_comparison(r, aspects[member].aspect, relation, &values[i]))
             return false;
     }
     return some || problem_set(r->problem, ERR_BAD_REQUEST, "as in {\"gte\":5}",
@@ -136,8 +141,10 @@ static bool read_key(struct reading *r, const struct json_value values[MEMBERS])
 {
     unsigned given = MEMBERS, n = 0;
     for (unsigned i = MEMBER_KEY; i <= MEMBER_PREFIX_B64; i++) {
-        n += values[i].present;
-        given = values[i].present ? i : given;
+        if (values[i].present) {
+            n++;
+            given = i;
+        }
     }
     if (n != 1)
         return problem_invalid(r->problem, "%s%s", r->where,
@@ -207,7 +214,8 @@ bool txn_read(const struct cJSON *tree, struct txn *txn, struct problem *problem
     if (!json_read_object(tree, specs, 3, "", parts, problem))
         return false;
     for (const struct cJSON *at = parts[0].first; at != NULL; at = at->next) {
-        snprintf(reading.where, sizeof reading.where, "comparison %u: ", number++);
+        snprintf(reading.where, sizeof reading.where, "comparison %u: ", number);
+        number++;
         if (!read_comparison(&reading, at))
             return false;
     }

@@ -157,7 +157,8 @@ static void on_rights(struct call *call)
     struct list_query query;
     if (call_op_failed(call))
         return;
-    struct usage *usage = call->ctx = memory_new(sizeof *usage);
+    struct usage *usage = memory_new(sizeof *usage);
+    call->ctx = usage;
     call->clear_ctx = clear_usage;
     usage->tally.base_size = prefix.size;
     take_rights(usage, call->op.auth.list);

@@ -30,18 +30,18 @@ enum stage {
 struct watching {
     enum stage stage;
     struct watch_cursor watch;
-    struct watch_format text;
+    struct watch_format format;
     /* The streaming response.  NULL before it has started and after it has ended. */
     struct http_stream *stream;
     /* A large revision is sent in several parts.  This is the revision whose last part is still to
      * be sent, or 0. */
-    uint64_t open;
+    uint64_t partial_revision;
     unsigned char bounds[]; /* Holds the bytes of watch.lower, watch.upper and watch.match. */
 };
 
 /* ---- The streaming response */
 
-static void next(void *arg);
+static void continue_stream(void *arg);
 
 /* After ERR_COMPACTED, returns the oldest revision that can still be watched, or 0 if the node has
  * not reported it. */
@@ -57,7 +57,7 @@ static void cancel_op(struct call *call)
     atomic_store_explicit(&call->op.cancelled, true, memory_order_relaxed);
 }
 
-static void end(void *arg)
+static void end_watch(void *arg)
 {
     struct call *call = arg;
     struct watching *watching = call->ctx;
@@ -67,7 +67,7 @@ static void end(void *arg)
     call_end(call);
 }
 
-static void end_with(struct call *call, const struct problem *problem)
+static void end_stream_with_error(struct call *call, const struct problem *problem)
 {
     struct watching *watching = call->ctx;
     struct json error;
@@ -75,7 +75,7 @@ static void end_with(struct call *call, const struct problem *problem)
      * connection, so that the client sees that the response is incomplete. */
     if (call->parameters.given & PARAM_WAIT) {
         http_stream_abort(watching->stream);
-        end(call);
+        end_watch(call);
         return;
     }
     json_init(&error);
@@ -84,7 +84,7 @@ static void end_with(struct call *call, const struct problem *problem)
                      watch_format_end(call->is_event_source, json_slice(&error), problem->err, 0));
     json_fini(&error);
     http_stream_end(watching->stream);
-    end(call);
+    end_watch(call);
 }
 
 /* Ends the watch with the error in call->op.  If the stream has begun, the error becomes its last
@@ -113,7 +113,7 @@ static void fail(struct call *call)
         problem_set(&problem, err, "", "%s", err_text(err));
     uint64_t oldest = err == ERR_COMPACTED ? oldest_revision(call) : 0;
     if (watching->stream != NULL)
-        end_with(call, &problem);
+        end_stream_with_error(call, &problem);
     else
         call_fail_with(
             call, &(struct failure){ &problem, OUTCOME_NOT_APPLIED, .oldest_revision = oldest });
@@ -130,12 +130,12 @@ static void send_text(struct call *call, struct blob *text)
                     "large requests and responses in flight have reached the memory limit of %d "
                     "bytes",
                     (int)memory_budget(HTTP_BUFFERED_MAX));
-        end_with(call, &problem);
+        end_stream_with_error(call, &problem);
         return;
     }
-    call_charge(call, text->size);
+    call_count_sent_bytes(call, text->size);
     if (http_stream_send(watching->stream, text))
-        next(call);
+        continue_stream(call);
 }
 
 static void on_changes(struct call *call)
@@ -145,15 +145,16 @@ static void on_changes(struct call *call)
     uint64_t next_revision = watching->watch.next.revision;
     if (call->op.err != OK || call->worker->stopping) {
         fail(call);
-    } else if (changes->size == 0 && watching->open != 0 && next_revision == watching->open) {
+    } else if (changes->size == 0 && watching->partial_revision != 0 &&
+               next_revision == watching->partial_revision) {
         /* The node has searched more of the partly sent revision, and found no change in the range
          * yet. */
-        next(call);
-    } else if (changes->size == 0 && watching->open == 0) {
-        send_text(call, watch_format_heartbeat(&watching->text, next_revision - 1, false));
+        continue_stream(call);
+    } else if (changes->size == 0 && watching->partial_revision == 0) {
+        send_text(call, watch_format_heartbeat(&watching->format, next_revision - 1, false));
     } else {
-        struct blob *text =
-            watch_format_changes(&watching->text, changes, next_revision, &watching->open);
+        struct blob *text = watch_format_changes(&watching->format, changes, next_revision,
+                                                 &watching->partial_revision);
         /* Free the node's copy of the changes now, because a slow client may take long to read the
          * text. */
         op_clear_result(&call->op);
@@ -175,7 +176,7 @@ static void on_listed(struct call *call)
     watching->watch.next = kv_view_at(revision);
     /* The data at a fixed revision never changes, so later pages need no check with the leader. */
     call->parameters.consistency = CONSISTENCY_STALE;
-    struct blob *text = watch_format_initial(&watching->text, &page->items, revision);
+    struct blob *text = watch_format_initial(&watching->format, &page->items, revision);
     if (page->more) {
         op_next_page(&call->op);
     } else {
@@ -185,21 +186,21 @@ static void on_listed(struct call *call)
     if (text != NULL)
         send_text(call, text);
     else
-        next(call);
+        continue_stream(call);
 }
 
 static void on_poll_part(struct call *call)
 {
     struct watching *watching = call->ctx;
     const struct kv_page *changes = &call->op.watch.changes;
-    bool is_last = watching->watch.next.revision > watching->open;
+    bool is_last = watching->watch.next.revision > watching->partial_revision;
     if (call->op.err != OK || call->worker->stopping) {
         fail(call);
     } else if (changes->size == 0 && !is_last) {
-        next(call);
+        continue_stream(call);
     } else {
         struct blob *text =
-            watch_format_poll_part(&watching->text, changes, watching->open, is_last);
+            watch_format_poll_part(&watching->format, changes, watching->partial_revision, is_last);
         op_clear_result(&call->op);
         watching->stage = is_last ? STAGE_POLL_SENT : STAGE_POLL_PARTS;
         send_text(call, text);
@@ -207,7 +208,7 @@ static void on_poll_part(struct call *call)
 }
 
 /* Takes the watch's next step.  Runs whenever the client is ready for more output. */
-static void next(void *arg)
+static void continue_stream(void *arg)
 {
     struct call *call = arg;
     struct watching *watching = call->ctx;
@@ -217,18 +218,18 @@ static void next(void *arg)
         break;
     case STAGE_SYNCED:
         watching->stage = STAGE_CHANGES;
-        send_text(call,
-                  watch_format_heartbeat(&watching->text, watching->watch.next.revision - 1, true));
+        send_text(call, watch_format_heartbeat(&watching->format, watching->watch.next.revision - 1,
+                                               true));
         break;
     case STAGE_CHANGES:
     case STAGE_POLL_PARTS:
-        watching->watch.no_wait = watching->open != 0;
+        watching->watch.no_wait = watching->partial_revision != 0;
         call_watch(call, &watching->watch,
                    watching->stage == STAGE_CHANGES ? on_changes : on_poll_part);
         break;
     case STAGE_POLL_SENT:
         http_stream_end(watching->stream);
-        end(call);
+        end_watch(call);
         break;
     }
 }
@@ -238,7 +239,7 @@ static void next(void *arg)
 static bool open_stream(struct call *call, const char *type)
 {
     struct watching *watching = call->ctx;
-    const struct http_stream_events events = { next, end, call };
+    const struct http_stream_events events = { continue_stream, end_watch, call };
     watching->stream = call_reply_stream(call, type, NULL, 0, HTTP_STREAM_LIVE, &events);
     if (watching->stream == NULL) {
         call_end(call);
@@ -250,14 +251,14 @@ static bool open_stream(struct call *call, const char *type)
     return true;
 }
 
-static void begin(struct call *call)
+static void begin_stream(struct call *call)
 {
     struct watching *watching = call->ctx;
     if (call->op.err != OK) {
         fail(call);
         return;
     }
-    watching->text.timeline = call->node.timeline;
+    watching->format.timeline = call->node.timeline;
     if (!open_stream(call, call->is_event_source ? "text/event-stream" : "application/x-ndjson"))
         return;
     if (watching->stage == STAGE_KEYS) {
@@ -268,7 +269,7 @@ static void begin(struct call *call)
      * pretend that the revision before the first change is partly sent: watch_format_changes then
      * ends it with a heartbeat. */
     if (call->op.watch.changes.size > 0)
-        watching->open = watch_revision_at(&call->op.watch.changes, 0) - 1;
+        watching->partial_revision = watch_revision_at(&call->op.watch.changes, 0) - 1;
     on_changes(call);
 }
 
@@ -279,20 +280,20 @@ static void reply_polled(struct call *call)
     struct watching *watching = call->ctx;
     uint64_t next_revision = watching->watch.next.revision;
     struct json out;
-    watching->text.timeline = call->node.timeline;
-    if (watch_format_poll(&out, &watching->text, &call->op.watch.changes, next_revision)) {
+    watching->format.timeline = call->node.timeline;
+    if (watch_format_poll(&out, &watching->format, &call->op.watch.changes, next_revision)) {
         call_reply_object(call, 200, &out);
         return;
     }
     watching->stage = STAGE_POLL_PARTS;
-    watching->open = next_revision;
+    watching->partial_revision = next_revision;
     op_clear_result(&call->op);
     if (open_stream(call, "application/json"))
         send_text(call, blob_copy(json_slice(&out)));
     json_fini(&out);
 }
 
-static void polled(struct call *call)
+static void on_polled(struct call *call)
 {
     struct watching *watching = call->ctx;
     /* Restart the request's clock, so that the wait is not logged as a slow request. */
@@ -305,7 +306,7 @@ static void polled(struct call *call)
          * first, because the client's next request would have to search it from its beginning. */
     } else {
         watching->watch.no_wait = true;
-        call_watch(call, &watching->watch, polled);
+        call_watch(call, &watching->watch, on_polled);
     }
 }
 
@@ -357,13 +358,13 @@ static void on_first_changes(struct call *call)
         call_prepare(call, OP_BARRIER);
         call_submit_linearizable(call, on_caught_up);
     } else if ((call->parameters.given & PARAM_WAIT) == 0) {
-        begin(call);
+        begin_stream(call);
     } else if (call->op.watch.changes.size > 0) {
         reply_polled(call);
     } else {
         call->parameters.timeout_ms = call->parameters.wait_ms;
         watching->watch.no_wait = false;
-        call_watch(call, &watching->watch, polled);
+        call_watch(call, &watching->watch, on_polled);
     }
 }
 
@@ -385,7 +386,7 @@ static void start_with_listing(struct call *call)
                                 .keys_only = watching->watch.keys_only,
                                 .limit = PAGE_KEYS_MAX };
     watching->stage = STAGE_KEYS;
-    call_list(call, &query, 0, begin);
+    call_list(call, &query, 0, begin_stream);
 }
 
 static void start_from_now(struct call *call)
@@ -411,17 +412,23 @@ static void set_range(struct call *call)
         list_query_range(&query, buf, &lower, &upper);
     if (match.size > 0)
         pattern_narrow(match, narrowed, &lower, &upper);
-    struct watching *watching = call->ctx =
-        memory_new(sizeof *watching + lower.size + upper.size + is_key + match.size);
-    /* To watch a single key, the exclusive upper bound is the key plus a zero byte.  That byte is
-     * already there, because memory_new zeroes the buffer. */
-    slice_copy(slice_copy(slice_copy(watching->bounds, lower), upper), match);
-    watching->watch.match = slice_of(watching->bounds + lower.size + upper.size, match.size);
-    watching->watch.lower = slice_of(watching->bounds, lower.size);
-    watching->watch.upper = slice_of(watching->bounds + lower.size, upper.size + is_key);
+    /* To watch a single key, the exclusive upper bound is the key plus a zero byte.  That byte
+     * needs no copying, because memory_new zeroes the buffer. */
+    size_t upper_size = is_key ? upper.size + 1 : upper.size;
+    struct watching *watching = memory_new(sizeof *watching + lower.size + upper_size + match.size);
+    call->ctx = watching;
+    unsigned char *lower_copy = watching->bounds;
+    unsigned char *upper_copy = lower_copy + lower.size;
+    unsigned char *match_copy = upper_copy + upper_size;
+    slice_copy(lower_copy, lower);
+    slice_copy(upper_copy, upper);
+    slice_copy(match_copy, match);
+    watching->watch.lower = slice_of(lower_copy, lower.size);
+    watching->watch.upper = slice_of(upper_copy, upper_size);
+    watching->watch.match = slice_of(match_copy, match.size);
 }
 
-static bool check(const struct parameters *parameters, struct problem *problem)
+static bool check_parameters(const struct parameters *parameters, struct problem *problem)
 {
     uint64_t given = parameters->given;
     if ((given & PARAM_KEY) != 0 &&
@@ -447,7 +454,7 @@ static bool check(const struct parameters *parameters, struct problem *problem)
 /* Adapts the parameters for a browser's EventSource.  When it reconnects, it repeats its original
  * URL and adds the header Last-Event-ID, as REVISION@TIMELINE.  The watch then continues after that
  * revision.  Returns false if the header is malformed. */
-static bool resume(struct call *call, struct problem *problem)
+static bool read_last_event_id(struct call *call, struct problem *problem)
 {
     struct parameters *parameters = &call->parameters;
     const char *last = http_request_header(call->http, "Last-Event-ID");
@@ -472,16 +479,17 @@ void watch_get(struct call *call)
 {
     const struct parameters *parameters = &call->parameters;
     struct problem problem;
-    if (!check(parameters, &problem) || (call->is_event_source && !resume(call, &problem))) {
+    if (!check_parameters(parameters, &problem) ||
+        (call->is_event_source && !read_last_event_id(call, &problem))) {
         call_fail(call, &problem);
         return;
     }
     set_range(call);
     struct watching *watching = call->ctx;
     watching->watch.needs_leader = parameters->consistency != CONSISTENCY_STALE;
-    watching->text.previous = watching->watch.previous = parameters->previous;
-    watching->text.keys_only = watching->watch.keys_only = parameters->keys_only;
-    watching->text.server_sent = call->is_event_source;
+    watching->format.previous = watching->watch.previous = parameters->previous;
+    watching->format.keys_only = watching->watch.keys_only = parameters->keys_only;
+    watching->format.server_sent = call->is_event_source;
     if (parameters->initial)
         start_with_listing(call);
     else if (parameters->given & PARAM_FROM_REVISION)

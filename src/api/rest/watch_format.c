@@ -20,23 +20,23 @@ static void add_text(struct json *out, const char *text)
 /* Opens the JSON object of one line.  For server-sent events, `revision` becomes the event's id,
  * after which a reconnecting browser resumes.  Pass 0 if the client must not resume after this
  * line. */
-static void begin_line(struct json *out, const struct watch_format *text, uint64_t revision)
+static void begin_line(struct json *out, const struct watch_format *format, uint64_t revision)
 {
-    if (text->server_sent && revision > 0) {
+    if (format->server_sent && revision > 0) {
         char id[48];
-        snprintf(id, sizeof id, "id: %" PRIu64 "@%016" PRIx64 "\n", revision, text->timeline);
+        snprintf(id, sizeof id, "id: %" PRIu64 "@%016" PRIx64 "\n", revision, format->timeline);
         add_text(out, id);
     }
-    if (text->server_sent)
+    if (format->server_sent)
         add_text(out, "data: ");
     json_open(out, NULL, '{');
 }
 
-static void end_line(struct json *out, const struct watch_format *text)
+static void end_line(struct json *out, const struct watch_format *format)
 {
     json_close(out, '}');
     json_end(out);
-    if (text->server_sent)
+    if (format->server_sent)
         add_text(out, "\n");
 }
 
@@ -69,14 +69,14 @@ void watch_write_change(struct json *out, const struct kv_change *change, bool w
     }
 }
 
-static void write_event(struct json *out, const struct watch_format *text,
+static void write_event(struct json *out, const struct watch_format *format,
                         const struct kv_change *change)
 {
     json_open(out, NULL, '{');
-    watch_write_change(out, change, !text->keys_only);
+    watch_write_change(out, change, !format->keys_only);
     if (change->has_previous)
         json_bytes(out, "previous", change->previous.value);
-    else if (text->previous && (change->deleted || change->item.version > 1))
+    else if (format->previous && (change->deleted || change->item.version > 1))
         /* The key had an earlier value, but compaction has dropped it. */
         json_null(out, "previous");
     json_close(out, '}');
@@ -84,69 +84,69 @@ static void write_event(struct json *out, const struct watch_format *text,
 
 /* Writes the changes of `revision` that begin at the offset *at in `changes`, and advances *at past
  * them. */
-static void write_events(struct json *out, const struct watch_format *text,
+static void write_events(struct json *out, const struct watch_format *format,
                          const struct kv_page *changes, uint64_t revision, size_t *at)
 {
     struct kv_change change;
     for (size_t next = *at;
          kv_page_next_change(changes, &next, &change) && change.item.revision == revision;
          *at = next)
-        write_event(out, text, &change);
+        write_event(out, format, &change);
 }
 
 /* Writes the members "revision" and "events" for the revision that begins at the offset *at, and
  * advances *at past it.  The caller must close the array "events". */
-static void open_revision(struct json *out, const struct watch_format *text,
+static void open_revision(struct json *out, const struct watch_format *format,
                           const struct kv_page *changes, size_t *at)
 {
     uint64_t revision = watch_revision_at(changes, *at);
     json_u64(out, "revision", revision);
     json_open(out, "events", '[');
-    write_events(out, text, changes, revision, at);
+    write_events(out, format, changes, revision, at);
 }
 
 /* ---- The lines of a stream */
 
-static void write_position(struct json *out, const struct watch_format *text, uint64_t revision)
+static void write_position(struct json *out, const struct watch_format *format, uint64_t revision)
 {
     json_u64(out, "revision", revision);
-    if (text->timeline != 0)
-        json_id(out, "timeline", text->timeline);
+    if (format->timeline != 0)
+        json_id(out, "timeline", format->timeline);
 }
 
-static void write_heartbeat(struct json *out, const struct watch_format *text, uint64_t revision,
+static void write_heartbeat(struct json *out, const struct watch_format *format, uint64_t revision,
                             bool synced)
 {
-    begin_line(out, text, revision);
-    write_position(out, text, revision);
+    begin_line(out, format, revision);
+    write_position(out, format, revision);
     if (synced)
         json_bool(out, "synced", true);
-    end_line(out, text);
+    end_line(out, format);
 }
 
-struct blob *watch_format_changes(const struct watch_format *text, const struct kv_page *changes,
-                                  uint64_t next_revision, uint64_t *open)
+struct blob *watch_format_changes(const struct watch_format *format, const struct kv_page *changes,
+                                  uint64_t next_revision, uint64_t *partial)
 {
     struct json out;
     json_init(&out);
-    if (*open != 0 && watch_revision_at(changes, 0) != *open)
-        write_heartbeat(&out, text, *open, false);
-    *open = 0;
+    if (*partial != 0 && watch_revision_at(changes, 0) != *partial)
+        write_heartbeat(&out, format, *partial, false);
+    *partial = 0;
     for (size_t at = 0; at < changes->size;) {
         uint64_t revision = watch_revision_at(changes, at);
         if (revision == next_revision)
-            *open = revision;
-        begin_line(&out, text, *open == 0 ? revision : 0);
-        open_revision(&out, text, changes, &at);
+            *partial = revision;
+        begin_line(&out, format, *partial == 0 ? revision : 0);
+        open_revision(&out, format, changes, &at);
         json_close(&out, ']');
-        if (*open != 0)
+        if (*partial != 0)
             json_bool(&out, "more", true);
-        end_line(&out, text);
+        end_line(&out, format);
     }
     return take(&out);
 }
 
-struct blob *watch_format_initial(const struct watch_format *text, const struct kv_page *page,
+struct blob *watch_format_initial(const struct watch_format *format, const struct kv_page *page,
                                   uint64_t revision)
 {
     struct json out;
@@ -155,26 +155,27 @@ struct blob *watch_format_initial(const struct watch_format *text, const struct 
     if (page->size == 0)
         return NULL;
     json_init(&out);
-    begin_line(&out, text, 0);
+    begin_line(&out, format, 0);
     json_u64(&out, "revision", revision);
     json_bool(&out, "initial", true);
     json_open(&out, "events", '[');
     while (kv_page_next(page, &at, &item)) {
         json_open(&out, NULL, '{');
-        watch_write_change(&out, &(struct kv_change){ .item = item }, !text->keys_only);
+        watch_write_change(&out, &(struct kv_change){ .item = item }, !format->keys_only);
         json_u64(&out, "revision", item.revision);
         json_close(&out, '}');
     }
     json_close(&out, ']');
-    end_line(&out, text);
+    end_line(&out, format);
     return take(&out);
 }
 
-struct blob *watch_format_heartbeat(const struct watch_format *text, uint64_t revision, bool synced)
+struct blob *watch_format_heartbeat(const struct watch_format *format, uint64_t revision,
+                                    bool synced)
 {
     struct json out;
     json_init(&out);
-    write_heartbeat(&out, text, revision, synced);
+    write_heartbeat(&out, format, revision, synced);
     return take(&out);
 }
 
@@ -198,17 +199,17 @@ struct blob *watch_format_end(bool server_sent, struct slice error, enum err err
 
 /* ---- The response to a long poll */
 
-bool watch_format_poll(struct json *out, const struct watch_format *text,
+bool watch_format_poll(struct json *out, const struct watch_format *format,
                        const struct kv_page *changes, uint64_t next_revision)
 {
     bool is_whole = watch_revision_at(changes, 0) != next_revision;
     uint64_t last = is_whole ? next_revision - 1 : next_revision;
     json_init_object(out);
-    write_position(out, text, last);
+    write_position(out, format, last);
     json_open(out, "changes", '[');
     for (size_t at = 0; at < changes->size && watch_revision_at(changes, at) <= last;) {
         json_open(out, NULL, '{');
-        open_revision(out, text, changes, &at);
+        open_revision(out, format, changes, &at);
         if (!is_whole)
             return false;
         json_close(out, ']');
@@ -218,14 +219,14 @@ bool watch_format_poll(struct json *out, const struct watch_format *text,
     return true;
 }
 
-struct blob *watch_format_poll_part(const struct watch_format *text, const struct kv_page *changes,
-                                    uint64_t revision, bool is_last)
+struct blob *watch_format_poll_part(const struct watch_format *format,
+                                    const struct kv_page *changes, uint64_t revision, bool is_last)
 {
     struct json out;
     size_t at = 0;
     json_init(&out);
     out.comma = true;
-    write_events(&out, text, changes, revision, &at);
+    write_events(&out, format, changes, revision, &at);
     if (is_last)
         add_text(&out, "]}]}\n");
     return take(&out);

@@ -27,17 +27,17 @@ struct watch_format {
 uint64_t watch_revision_at(const struct kv_page *changes, size_t at);
 
 /* Returns one line for each revision in `changes`.  Revisions before `next_revision` are complete,
- * and the changes of `next_revision` itself continue in a later line.  *open tracks such a partly
- * sent revision from one call to the next, and is 0 if there is none. */
-struct blob *watch_format_changes(const struct watch_format *text, const struct kv_page *changes,
-                                  uint64_t next_revision, uint64_t *open);
+ * and the changes of `next_revision` itself continue in a later line.  *partial tracks such a
+ * partly sent revision from one call to the next, and is 0 if there is none. */
+struct blob *watch_format_changes(const struct watch_format *format, const struct kv_page *changes,
+                                  uint64_t next_revision, uint64_t *partial);
 /* Returns the line for one page of the existing keys at `revision`, for ?initial.  Returns NULL if
  * the page is empty. */
-struct blob *watch_format_initial(const struct watch_format *text, const struct kv_page *page,
+struct blob *watch_format_initial(const struct watch_format *format, const struct kv_page *page,
                                   uint64_t revision);
 /* Returns a line without changes, which tells the client that everything up to `revision` has been
  * sent.  With `synced`, the line also says that the listing for ?initial is complete. */
-struct blob *watch_format_heartbeat(const struct watch_format *text, uint64_t revision,
+struct blob *watch_format_heartbeat(const struct watch_format *format, uint64_t revision,
                                     bool synced);
 /* Returns the last line of a stream that ends with the error `err`.  `error` is the JSON error
  * object.  A browser is told to reconnect after `retry_after_s` seconds, or after one second if
@@ -50,12 +50,12 @@ struct blob *watch_format_end(bool server_sent, struct slice error, enum err err
  * Returns false if `changes` has only the first part of one large revision, `next_revision` itself.
  * The text then stops inside that revision's array of events, and watch_format_poll_part continues
  * it. */
-bool watch_format_poll(struct json *out, const struct watch_format *text,
+bool watch_format_poll(struct json *out, const struct watch_format *format,
                        const struct kv_page *changes, uint64_t next_revision);
 /* Returns the text for the next changes of `revision` in a long poll's unfinished response.  With
  * `is_last`, the text also closes the JSON document. */
-struct blob *watch_format_poll_part(const struct watch_format *text, const struct kv_page *changes,
-                                    uint64_t revision, bool is_last);
+struct blob *watch_format_poll_part(const struct watch_format *format,
+                                    const struct kv_page *changes, uint64_t revision, bool is_last);
 /* Writes the JSON members of one change, such as "type", "key" and "value", into an open object.
  * GET /history uses the same members. */
 void watch_write_change(struct json *out, const struct kv_change *change, bool with_value);

@@ -17,7 +17,7 @@ static Etcd__LeaseResponse *new_response(struct call *call, int64_t id)
 /* The leader has answered, and this node may not yet have applied the writes that it completed. */
 static Etcd__Header header_after_leader(struct call *call)
 {
-    uint64_t revision = rpc_revision(call_node(call)), written = call->worker->written;
+    uint64_t revision = rpc_revision(call_node(call)), written = call->worker->written_revision;
     return rpc_header(call, revision > written ? revision : written);
 }
 

@@ -71,19 +71,27 @@ static bool read_permission(const struct cJSON *object, const char *where,
     if (!json_read_object(object, specs, MEMBERS, where, values, problem))
         return false;
     for (unsigned i = PREFIX; i <= ADMIN; i++) {
-        subjects += values[i].present;
-        if (values[i].present)
+        if (values[i].present) {
+            subjects++;
             subject = &values[i];
+        }
     }
     bool ranged = values[START].present || values[START_B64].present;
-    if (subjects != 1 || values[END].present + values[END_B64].present > (ranged ? 1 : 0) ||
-        (subject == &values[ADMIN] && values[ACCESS].present))
+    bool has_end = values[END].present || values[END_B64].present;
+    bool has_two_ends = values[END].present && values[END_B64].present;
+    bool is_admin_with_access = subject == &values[ADMIN] && values[ACCESS].present;
+    if (subjects != 1 || has_two_ends || (has_end && !ranged) || is_admin_with_access)
         return problem_set(problem, ERR_BAD_REQUEST, permission_example,
                            "%sa permission is for a prefix, a key, a range, or admin areas", where);
     *out = (struct auth_permission){ .key = subject->text };
     if (subject == &values[ADMIN])
         return read_areas(subject->first, where, out, problem);
-    out->scope = ranged ? GRANT_RANGE : subject <= &values[PREFIX_B64] ? GRANT_PREFIX : GRANT_KEY;
+    if (ranged)
+        out->scope = GRANT_RANGE;
+    else if (values[PREFIX].present || values[PREFIX_B64].present)
+        out->scope = GRANT_PREFIX;
+    else
+        out->scope = GRANT_KEY;
     out->end = values[values[END].present ? END : END_B64].text;
     if (out->key.size > KEY_SIZE_MAX || out->end.size > KEY_SIZE_MAX ||
         (out->scope == GRANT_KEY && out->key.size == 0))

@@ -128,7 +128,9 @@ static void on_snapshot_created(struct call *call)
     struct backup *backup = call->ctx;
     enum err err = call->op.err;
     backup->file = call->op.backup_open;
-    if (err == OK && http_reply_fits(call->http, (size_t)2 * HTTP_STREAM_PART)) {
+    /* A stream keeps up to two parts of the body in memory. */
+    const size_t buffered_bytes = (size_t)2 * HTTP_STREAM_PART;
+    if (err == OK && http_reply_fits(call->http, buffered_bytes)) {
         begin_stream(call);
     } else if (err == OK) {
         call_close_backup(call->worker, backup->file.id);
@@ -152,7 +154,8 @@ static void on_read_barrier(struct call *call)
 
 void backup_get(struct call *call)
 {
-    struct backup *backup = call->ctx = memory_new(sizeof *backup);
+    struct backup *backup = memory_new(sizeof *backup);
+    call->ctx = backup;
     backup->began_ms = call_now_ms(call);
     call_submit(call, OP_BARRIER, on_read_barrier);
 }

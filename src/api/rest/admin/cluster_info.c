@@ -25,10 +25,11 @@ static const struct info_member *progress_of(const struct leader_view *info, raf
 
 static const char *role_of(const struct node_member *member, bool voter, raft_id leader)
 {
-    return member->id == leader ? "leader"
-           : !voter             ? "learner"
-           : member->witness    ? "witness"
-                                : "voter";
+    if (member->id == leader)
+        return "leader";
+    if (!voter)
+        return "learner";
+    return member->witness ? "witness" : "voter";
 }
 
 static void write_progress(struct json *out, const struct leader_view *info,

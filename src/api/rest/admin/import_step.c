@@ -72,7 +72,8 @@ static struct blob *read_step(struct call *call, const struct cJSON *tree, struc
                     "member \"step_b64\" must be a step of an import");
         return NULL;
     }
-    struct import_step *kept = call->ctx = memory_new(sizeof *kept);
+    struct import_step *kept = memory_new(sizeof *kept);
+    call->ctx = kept;
     *kept = (struct import_step){ .action = step.action, .revision = step.revision };
     return values_fit(call, &step, problem) ? blob_copy(value.text) : NULL;
 }

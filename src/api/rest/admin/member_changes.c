@@ -76,10 +76,8 @@ static void write_configuration(struct json *out, const char *name,
             continue;
         json_open(out, NULL, '{');
         json_id(out, "id", members->at[i].id);
-        json_text(out, "role",
-                  !members->at[i].voter    ? "learner"
-                  : members->at[i].witness ? "witness"
-                                           : "voter");
+        const char *voter_role = members->at[i].witness ? "witness" : "voter";
+        json_text(out, "role", members->at[i].voter ? voter_role : "learner");
         json_text(out, "raft_addr", configuration->raft_addr[i]);
         json_close(out, '}');
     }
@@ -207,15 +205,15 @@ static bool name_is_free(const struct node_cluster *cluster, struct slice name,
     if (replaced != NULL && slice_equal(name, slice_text(replaced->name)))
         return true;
     for (uint32_t i = 0; i < cluster->n; i++) {
-        if (!slice_equal(name, slice_text(members[i].name)) || members[i].id == change->id ||
-            members[i].id == change->new_id ||
-            (!members[i].voter && strcmp(members[i].raft_addr, change->raft_addr) == 0))
+        bool is_in_change = members[i].id == change->id || members[i].id == change->new_id;
+        bool has_same_address = strcmp(members[i].raft_addr, change->raft_addr) == 0;
+        bool is_earlier_attempt = !members[i].voter && has_same_address;
+        if (!slice_equal(name, slice_text(members[i].name)) || is_in_change || is_earlier_attempt)
             continue;
         /* If the member with this name is running at another address, do not suggest replacing it.
          * A request from the member's own address comes from that member itself, after it has lost
          * its disk. */
-        if (members[i].silence_ms < RECENT_CONTACT_MS &&
-            strcmp(members[i].raft_addr, change->raft_addr) != 0)
+        if (members[i].silence_ms < RECENT_CONTACT_MS && !has_same_address)
             return problem_set(problem, ERR_MEMBER_EXISTS, "choose another name: --id=NAME",
                                "the name %s belongs to the member at %.100s, which is running",
                                problem_quote(name).text, members[i].raft_addr);

@@ -89,9 +89,11 @@ static void add_responses(cJSON *responses, const struct route *route, const cJS
     cJSON_ArrayForEach(status, returns)
     {
         cJSON *response = object_in(responses, status->string);
-        const char *meaning = status->string[0] == '2'   ? "Success."
-                              : status->string[0] == '3' ? "Not modified."
-                                                         : "The check failed.";
+        const char *meaning = "The check failed.";
+        if (status->string[0] == '2')
+            meaning = "Success.";
+        else if (status->string[0] == '3')
+            meaning = "Not modified.";
         cJSON_AddStringToObject(response, "description", meaning);
         add_content(response, status);
     }
@@ -136,10 +138,13 @@ static char *describe(const struct api *api)
     cJSON *operations = cJSON_DetachItemFromObject(document, "operations");
     const cJSON *entry;
     cJSON_AddStringToObject(object_in(document, "info"), "version", PACKAGE_VERSION);
-    for (size_t i = 0; i < api->n_routes; i++)
-        cJSON_ArrayForEach(
-            entry, operations) if (strcmp(text_of(entry, "route"), api->routes[i].label) == 0)
-            add_operation(object_in(document, "paths"), &api->routes[i], entry);
+    for (size_t i = 0; i < api->n_routes; i++) {
+        cJSON_ArrayForEach(entry, operations)
+        {
+            if (strcmp(text_of(entry, "route"), api->routes[i].label) == 0)
+                add_operation(object_in(document, "paths"), &api->routes[i], entry);
+        }
+    }
     char *text = cJSON_PrintUnformatted(document);
     cJSON_Delete(operations);
     cJSON_Delete(document);

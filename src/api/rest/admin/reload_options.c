@@ -14,7 +14,9 @@ static void write_names(struct json *out, const char *name, const char *names)
     while (*names != '\0') {
         size_t size = strcspn(names, ",");
         json_string(out, NULL, slice_of(names, size));
-        names += size + (names[size] == ',');
+        names += size;
+        if (*names == ',')
+            names++;
     }
     json_close(out, ']');
 }

@@ -80,7 +80,8 @@ void tokens_post(struct call *call)
     uint64_t ttl_ms;
     if (token_read(http_request_body(call->http), &tree, &token, &ttl_ms, &problem) &&
         token_check(&token, &problem)) {
-        char *secret = call->ctx = memory_new(TOKEN_TEXT_SIZE + 1);
+        char *secret = memory_new(TOKEN_TEXT_SIZE + 1);
+        call->ctx = secret;
         token_make(&token, secret);
         if (token.certificate)
             memset(token.digest, 0, sizeof token.digest);

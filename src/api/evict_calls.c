@@ -1,4 +1,4 @@
-/* give_way.c - ends calls of the client that holds most of an overdrawn budget, so that other
+/* evict_calls.c - ends calls of the client that holds most of an overdrawn budget, so that other
  * clients get their share.
  *
  * A client with a small share may overdraw the budget for memory or for watches (budget.h).  The
@@ -6,7 +6,7 @@
  * so each worker ends the same fraction.  For example, if the excess is a tenth of what the client
  * holds, each worker ends a tenth of that client's calls, the newest first.  A timer repeats this
  * until the budget is within its limit. */
-#include "give_way.h"
+#include "evict_calls.h"
 
 #include "client_budgets.h"
 
@@ -20,7 +20,7 @@ static bool is_etcd_stream(const struct call *call)
  * child calls.  Ending the stream frees both. */
 static bool can_free(const struct call *call, enum api_budget which, uint64_t client)
 {
-    if (call->client_key != client || call->gives_way)
+    if (call->client_key != client || call->is_evicted)
         return false;
     if (is_etcd_stream(call))
         return call->held[BUDGET_MEMORY] > 0;
@@ -31,42 +31,44 @@ static bool can_free(const struct call *call, enum api_budget which, uint64_t cl
  * list. */
 static void end_soon(struct call *call)
 {
-    call->gives_way = true;
+    call->is_evicted = true;
     if (is_etcd_stream(call))
         call_fail_err(call, ERR_OVERLOADED, "other clients need what this stream holds");
     else
         atomic_store_explicit(&call->op.cancelled, true, memory_order_relaxed);
 }
 
-static void thin_out(struct worker *worker, struct call_list *calls, enum api_budget which)
+static void evict_from_list(struct worker *worker, struct call_list *calls, enum api_budget which)
 {
     struct budget_victim victim = budget_victim(&worker->api->budgets[which]);
     struct call *call;
-    uint64_t n = 0;
+    uint64_t n_candidates = 0;
     if (victim.excess == 0)
         return;
     TAILQ_FOREACH (call, calls, link)
-        n += can_free(call, which, victim.client);
-    n = (n * victim.excess + victim.held - 1) / victim.held;
+        if (can_free(call, which, victim.client))
+            n_candidates++;
+    /* Round up, so that even a small excess ends at least one call. */
+    uint64_t n_to_end = (n_candidates * victim.excess + victim.held - 1) / victim.held;
     TAILQ_FOREACH_REVERSE(call, calls, call_list, link)
     {
-        if (n == 0)
+        if (n_to_end == 0)
             return;
         if (!can_free(call, which, victim.client))
             continue;
         budgets_record(which);
         end_soon(call);
-        n--;
+        n_to_end--;
     }
 }
 
-void give_way(int fd, short what, void *arg)
+void evict_calls(int fd, short what, void *arg)
 {
     struct worker *worker = arg;
     (void)fd, (void)what;
     for (enum api_budget which = BUDGET_MEMORY; which <= BUDGET_WATCHES; which++) {
-        thin_out(worker, &worker->streams, which);
-        thin_out(worker, &worker->calls, which);
+        evict_from_list(worker, &worker->streams, which);
+        evict_from_list(worker, &worker->calls, which);
     }
     budgets_check(worker);
 }
