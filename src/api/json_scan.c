@@ -2,8 +2,8 @@
  *
  * cJSON alone accepts control characters in strings, numbers like "01", any byte up to 32 as white
  * space, a byte order mark, invalid UTF-8 and a thousand levels of nesting, and cuts a string at an
- * escaped NUL.  The validator rejects all of that and names the offending byte.  The fast paths for
- * PUT and batches use the same tokens, so they cannot accept what the validator rejects. */
+ * escaped NUL.  The validator rejects all of that and names the offending byte.  The fast path for
+ * batches uses the same tokens, so it cannot accept what the validator rejects. */
 #include "json_scan.h"
 
 #include <holdfast/hex.h>

@@ -22,13 +22,10 @@ static void check_problem(const struct problem *problem)
 static void fuzz_value(struct slice body)
 {
     struct problem problem = { .err = OK };
-    struct cJSON *tree, *slow_tree;
-    struct slice value, slow;
-    bool fine = json_read_value(body, &tree, &value, &problem);
-    bool slow_fine = json_read_value_general(body, &slow_tree, &slow, &problem);
-    FUZZ_MUST(fine == slow_fine);
-    if (fine) {
-        FUZZ_MUST(slice_equal(value, slow) && value.size <= body.size);
+    struct cJSON *tree;
+    struct slice value;
+    if (json_read_value(body, &tree, &value, &problem)) {
+        FUZZ_MUST(value.size <= body.size);
         FUZZ_MUST(json_looks_like_object(body));
         struct buffer text = { NULL, 0, 0, false };
         struct cJSON *again_tree;
@@ -44,7 +41,6 @@ static void fuzz_value(struct slice body)
         check_problem(&problem);
     }
     cJSON_Delete(tree);
-    cJSON_Delete(slow_tree);
 }
 
 /* ---- batch */

@@ -1,5 +1,4 @@
-/* test_json.c - JSON output and parsing: exact, strict, and the same by the fast path and the
- * general parser. */
+/* test_json.c - JSON output is exact, and JSON parsing is strict. */
 #include <holdfast/base64.h>
 #include "src/api/json_scan.h"
 #include "src/api/rest/json_reader.h"
@@ -339,107 +338,48 @@ START_TEST(parsing_stops_at_the_first_unknown_field)
 }
 END_TEST
 
-/* ---- in: the value of a PUT, by the fast path and the general parser */
+/* ---- in: the value of a PUT */
 
-struct outcome_of {
-    bool good;
-    char value[4096];
-    size_t size;
-    struct problem problem;
-};
-
-static void read_by(bool slowly, struct slice body, struct outcome_of *out)
+/* `expected` is the value that `body` carries, or an empty slice with NULL data for a refusal. */
+static void expect_put_value(const char *body, struct slice expected)
 {
-    struct cJSON *tree = NULL;
-    struct slice value = { NULL, 0 };
-    memset(out, 0, sizeof *out);
-    out->good = slowly ? json_read_value_general(body, &tree, &value, &out->problem)
-                       : json_read_value(body, &tree, &value, &out->problem);
-    if (out->good) {
-        ck_assert_uint_le(value.size, sizeof out->value);
-        if (value.size > 0)
-            memcpy(out->value, value.data, value.size);
-        out->size = value.size;
-    }
+    struct cJSON *tree;
+    struct slice value;
+    struct problem problem;
+    bool accepted = json_read_value(slice_text(body), &tree, &value, &problem);
+    ck_assert_msg(accepted == (expected.data != NULL), "%s: %s", accepted ? "accepted" : "refused",
+                  body);
+    ck_assert_msg(!accepted || slice_equal(value, expected), "wrong value from %s", body);
     cJSON_Delete(tree);
 }
 
-static bool expect_same(struct slice body)
+START_TEST(a_put_body_has_exactly_one_value)
 {
-    static struct outcome_of fast, slow;
-    read_by(false, body, &fast);
-    read_by(true, body, &slow);
-    ck_assert_msg(fast.good == slow.good && fast.size == slow.size &&
-                      memcmp(fast.value, slow.value, fast.size) == 0 &&
-                      (fast.good || (fast.problem.err == slow.problem.err &&
-                                     strcmp(fast.problem.message, slow.problem.message) == 0)),
-                  "the two ways differ on %.*s", (int)body.size, (const char *)body.data);
-    return fast.good;
-}
-
-START_TEST(fast_path_and_general_parser_agree)
-{
-    static const char *const bodies[] = {
-        "{\"value\":\"world\"}",
-        " {\n\"value\" :\t\"world\"\r} ",
-        "{\"value\":\"\"}",
-        "{\"value\":\"a\\nb\"}",
-        "{\"value\":\"a\nb\"}",
-        "{\"value\":\"\xc3\xa4\"}",
-        "{\"value\":\"\xc3\"}",
-        "{\"value\":\"a\"}x",
-        "{\"value\":\"a\"",
-        "{\"value\":\"a}",
-        "{\"value\":1}",
-        "{\"value\":\"a\",\"value\":\"b\"}",
-        "{}",
-        "{\"value\":\"a\",\"value_b64\":\"YQ==\"}",
-        "{\"value_b64\":\"AAEC\"}",
-        "{\"value\" \"a\"}",
-        "{\"value\":\"a\",}",
-        "{\"Value\":\"a\"}",
-        "{\"value\":\"\\u0000\"}",
-        "{\"value\"",
-        "{\"value\":",
-        "{\"value\":\"",
-        "{",
+    static const char *const refused[] = {
         "",
+        "{",
+        "{}",
+        "{\"value\":1}",
+        "{\"Value\":\"a\"}",
+        "{\"value\" \"a\"}",
+        "{\"value\":\"a}",
+        "{\"value\":\"a\"",
+        "{\"value\":\"a\",}",
+        "{\"value\":\"a\"}x",
+        "{\"value\":\"a\nb\"}",
+        "{\"value\":\"\xc3\"}",
+        "{\"value\":\"\\u0000\"}",
+        "{\"value\":\"a\",\"value\":\"b\"}",
+        "{\"value\":\"a\",\"value_b64\":\"YQ==\"}",
         "\v{\"value\":\"a\"}",
         "{\"value\":\"a\"}\v",
     };
-    for (size_t i = 0; i < sizeof bodies / sizeof bodies[0]; i++)
-        expect_same(slice_text(bodies[i]));
-    for (unsigned c = 0; c < 256; c++) { /* each byte inside, before and behind */
-        char inside[] = "{\"value\":\"?\"}", before[] = "?{\"value\":\"x\"}",
-             behind[] = "{\"value\":\"x\"}?";
-        inside[10] = before[0] = behind[13] = (char)c;
-        expect_same(slice_of(inside, sizeof inside - 1));
-        expect_same(slice_of(before, sizeof before - 1));
-        expect_same(slice_of(behind, sizeof behind - 1));
-    }
-}
-END_TEST
-
-START_TEST(fast_path_and_general_parser_agree_on_corrupt_bodies)
-{
-    static const char seed_body[] = "{ \"value\" : \"some text \xc3\xa4\" }";
-    static const char bytes[] = "{}[]\",:\\ \n\xc3\xa4vu0ealue\0";
-    unsigned state = 12345, good = 0;
-    for (unsigned round = 0; round < 200000; round++) {
-        char body[sizeof seed_body];
-        memcpy(body, seed_body, sizeof body);
-        size_t size = sizeof body - 1;
-        for (unsigned changes = 0; changes < 1 + round % 3; changes++) {
-            state = state * 1664525u + 1013904223u;
-            size_t at = (state >> 8) % size;
-            body[at] = bytes[(state >> 20) % sizeof bytes];
-            if (state % 7 == 0)
-                size = at + 1;
-        }
-        good += expect_same(slice_of(body, size));
-    }
-    ck_assert_uint_gt(good, 1000); /* both kinds came up */
-    ck_assert_uint_lt(good, 190000);
+    expect_put_value(" {\n\"value\" :\t\"world\"\r} ", slice_text("world"));
+    expect_put_value("{\"value\":\"\"}", slice_text(""));
+    expect_put_value("{\"value\":\"a\\nb\"}", slice_text("a\nb"));
+    expect_put_value("{\"value\":\"\xc3\xa4\"}", slice_text("\xc3\xa4"));
+    for (size_t i = 0; i < sizeof refused / sizeof refused[0]; i++)
+        expect_put_value(refused[i], slice_of(NULL, 0));
 }
 END_TEST
 
@@ -447,16 +387,12 @@ START_TEST(every_byte_goes_through_base64_and_back)
 {
     unsigned char bytes[256];
     char body[512] = "{\"value_b64\":\"";
-    static struct outcome_of out;
     size_t size = strlen(body);
     for (unsigned i = 0; i < 256; i++)
         bytes[i] = (unsigned char)i;
     size += base64_encode(BASE64_STANDARD, slice_of(bytes, 256), body + size);
     memcpy(body + size, "\"}", 2);
-    read_by(false, slice_of(body, size + 2), &out);
-    ck_assert(out.good);
-    ck_assert_uint_eq(out.size, 256);
-    ck_assert_mem_eq(out.value, bytes, 256);
+    expect_put_value(body, slice_of(bytes, sizeof bytes));
 }
 END_TEST
 
@@ -478,8 +414,7 @@ int main(void)
     tcase_add_test(tcase, a_stream_is_parsed_value_by_value_with_exact_numbers);
     tcase_add_test(tcase, json_fields_must_be_known_unique_and_well_typed);
     tcase_add_test(tcase, parsing_stops_at_the_first_unknown_field);
-    tcase_add_test(tcase, fast_path_and_general_parser_agree);
-    tcase_add_test(tcase, fast_path_and_general_parser_agree_on_corrupt_bodies);
+    tcase_add_test(tcase, a_put_body_has_exactly_one_value);
     tcase_add_test(tcase, every_byte_goes_through_base64_and_back);
     tcase_set_timeout(tcase, 60);
     suite_add_tcase(suite, tcase);

@@ -170,8 +170,8 @@ bool json_looks_like_object(struct slice body)
     return json_scan_char(&s, '{');
 }
 
-bool json_read_value_general(struct slice body, struct cJSON **tree, struct slice *value,
-                             struct problem *problem)
+bool json_read_value(struct slice body, struct cJSON **tree, struct slice *value,
+                     struct problem *problem)
 {
     static const struct json_member_spec specs[] = {
         { "value", JSON_STRING },
@@ -188,16 +188,4 @@ bool json_read_value_general(struct slice body, struct cJSON **tree, struct slic
                                        : "member \"value\" (or \"value_b64\") is missing");
     *value = values[0].present ? values[0].text : values[1].text;
     return true;
-}
-
-bool json_read_value(struct slice body, struct cJSON **tree, struct slice *value,
-                     struct problem *problem)
-{
-    struct json_scan s = json_scan_of(body);
-    *tree = NULL;
-    /* The fast path: exactly {"value":"..."}, without escapes. */
-    if (json_scan_char(&s, '{') && json_scan_name(&s, "value") && json_scan_plain(&s, value) &&
-        json_scan_char(&s, '}') && json_scan_at_end(&s))
-        return true;
-    return json_read_value_general(body, tree, value, problem);
 }

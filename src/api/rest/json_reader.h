@@ -51,14 +51,10 @@ bool json_read_any(const struct cJSON *any, enum json_type type, const char *whe
 bool json_read_text(const struct cJSON *element, const char *where, struct slice *out,
                     struct problem *problem);
 
-/* The body of a PUT: {"value": text} or {"value_b64": base64}.  `*value` is borrowed from the
- * body or from `*tree`, which the caller frees (it may be NULL) when it is done with it. */
+/* Parses the body of a PUT: {"value": text} or {"value_b64": base64}.  *value points into *tree,
+ * which the caller frees with cJSON_Delete even after a failure. */
 bool json_read_value(struct slice body, struct cJSON **tree, struct slice *value,
                      struct problem *problem);
-
-/* The same by the general parser alone, for the tests. */
-bool json_read_value_general(struct slice body, struct cJSON **tree, struct slice *value,
-                             struct problem *problem);
 
 /* True if the first byte that is not white space is '{'. */
 bool json_looks_like_object(struct slice body);
