@@ -1,9 +1,12 @@
-/* json_scan.c - splits JSON bodies into tokens, and validates them before cJSON parses them.
+/* json_scan.c - validates JSON bodies before cJSON parses them.
  *
- * cJSON alone accepts control characters in strings, numbers like "01", any byte up to 32 as white
- * space, a byte order mark, invalid UTF-8 and a thousand levels of nesting, and cuts a string at an
- * escaped NUL.  The validator rejects all of that and names the offending byte.  The fast path for
- * batches uses the same tokens, so it cannot accept what the validator rejects. */
+ * cJSON alone is too lenient.  It accepts control characters in strings, numbers like "01", any
+ * byte up to 32 as white space, a byte order mark, invalid UTF-8 and a thousand levels of nesting.
+ * It also cuts a string off at an escaped NUL.  The validator here, a recursive descent that builds
+ * nothing, rejects all of that and names the offending byte.
+ *
+ * The fast path for batches (batch_parser.c) reads its strings with the same code as the validator,
+ * so it cannot accept a string that the validator rejects. */
 #include "json_scan.h"
 
 #include <holdfast/hex.h>
@@ -13,10 +16,11 @@
 #include <stdlib.h>
 #include <unistr.h>
 
-/* ---- tokens */
+/* ---- Single tokens */
 
-/* Advances to a quote, a backslash, a control character or the end.  Returns the skipped bytes from
- * the first that is not ASCII. */
+/* Advances within a string to the next quote, backslash or control character, or to the end of the
+ * input.  Returns the skipped bytes from the first non-ASCII byte on, because only those need a
+ * check for valid UTF-8. */
 static inline struct slice skip_unescaped(struct json_scan *s)
 {
     const unsigned char *first = s->at + json_plain_prefix(s->at, (size_t)(s->end - s->at));
@@ -49,15 +53,18 @@ bool json_read_signed(const char *text, int64_t *out)
     return true;
 }
 
-/* ---- the validator */
+/* ---- The validator */
 
 struct validator {
     struct json_scan in;
     const unsigned char *begin;
     unsigned depth, values;
     struct problem *problem;
-    char *copy;                  /* if set, receives the input with its numbers in quotes ... */
-    const unsigned char *copied; /* ... and has it up to here */
+    /* If not NULL, the validator also writes a copy of the input in which every number is in
+     * quotes.  `copy` points to where the next byte goes. */
+    char *copy;
+    /* The input before this position has already been written to `copy`. */
+    const unsigned char *copied;
 };
 
 static bool not_json(struct validator *v, const char *what)
@@ -66,7 +73,8 @@ static bool not_json(struct validator *v, const char *what)
                            (size_t)(v->in.at - v->begin));
 }
 
-/* Consumes `c` if it is the very next byte. */
+/* Consumes `c` and returns true if it is the very next byte.  Unlike json_scan_char, this does not
+ * skip white space. */
 static bool take(struct validator *v, char c)
 {
     bool found = v->in.at < v->in.end && *v->in.at == c;
@@ -122,7 +130,8 @@ static bool scan_number(struct validator *v)
     return true;
 }
 
-/* Four hexadecimal digits; -1 if they are not there. */
+/* Consumes four hexadecimal digits and returns their value.  Returns -1 if the next four bytes are
+ * not such digits. */
 static int32_t hex4(struct validator *v)
 {
     int32_t value = 0;
@@ -138,7 +147,8 @@ static int32_t hex4(struct validator *v)
     return value;
 }
 
-/* After "\u". */
+/* Validates the digits that follow "\u" in a string.  A high UTF-16 surrogate (0xd800 to 0xdbff)
+ * must be followed by an escaped low surrogate (0xdc00 to 0xdfff). */
 static bool scan_unicode_escape(struct validator *v)
 {
     int32_t unit = hex4(v);
@@ -163,7 +173,7 @@ static bool scan_unicode_escape(struct validator *v)
 
 static bool scan_string(struct validator *v)
 {
-    v->in.at++; /* the quote */
+    v->in.at++; /* Skip the opening quote, which the caller has seen. */
     for (skip_unescaped(&v->in); !take(v, '"'); skip_unescaped(&v->in)) {
         if (v->in.at < v->in.end && !take(v, '\\'))
             return not_json(v, "a control character inside a string");
@@ -197,7 +207,7 @@ static bool scan_items(struct validator *v, bool object)
     if (++v->depth > JSON_DEPTH_MAX)
         return problem_invalid(v->problem, "the body is nested deeper than %d levels",
                                JSON_DEPTH_MAX);
-    v->in.at++; /* the bracket */
+    v->in.at++; /* Skip the opening bracket, which the caller has seen. */
     for (bool first = true; !json_scan_char(&v->in, close); first = false) {
         if (!first && !json_scan_char(&v->in, ','))
             return not_json(v, object ? "a comma or } is missing" : "a comma or ] is missing");
@@ -271,7 +281,8 @@ struct cJSON *json_scan_next(struct slice *text, struct problem *problem)
     json_scan_at_end(&v.in);
     *text = slice_of(v.in.at, (size_t)(v.in.end - v.in.at));
 
-    /* A second pass makes the copy, now that its size is known. */
+    /* Scan the value again, this time to copy it with its numbers in quotes.  The first scan has
+     * counted the JSON values, and each grows by at most two quotes. */
     char *copy = memory_grow(NULL, 1, value.size + 2 * (size_t)v.values);
     v = validator_of(value, problem);
     v.copy = copy;

@@ -1,7 +1,7 @@
-/* json_scan.h - the scanner that reads every JSON body before, or instead of, cJSON.
+/* json_scan.h - checks that a request body is strict JSON, which cJSON alone does not do.
  *
- * It accepts RFC 8259 in valid UTF-8, without an escaped NUL (cJSON cannot hold it), within the two
- * limits below. */
+ * The scanner accepts RFC 8259 in valid UTF-8, within the two limits below.  It rejects an escaped
+ * NUL (\u0000), because cJSON's strings cannot hold that character. */
 #ifndef API_JSON_SCAN_H
 #define API_JSON_SCAN_H
 
@@ -11,23 +11,29 @@ struct cJSON;
 
 enum {
     JSON_DEPTH_MAX = 16,
-    JSON_VALUES_MAX = 96 * 1024, /* enough for a full batch with all members */
+    /* Limits the size of cJSON's tree.  It is enough for a full batch in which every operation has
+     * all its members. */
+    JSON_VALUES_MAX = 96 * 1024,
 };
 
-/* Validates a body of exactly one value, with only white space around it. */
+/* Returns true if `body` is exactly one JSON value, with only white space around it.  Otherwise
+ * `problem` names the offending byte. */
 bool json_scan_body(struct slice body, struct problem *problem);
 
-/* Validates and parses the first of several values, and removes it from `text`.  Numbers become
- * strings, because cJSON rounds those above 2^53.  NULL: `problem` says why. */
+/* Parses the first of several consecutive JSON values in *text, and advances *text past it.
+ * Numbers become strings in the tree, because cJSON would round those above 2^53.  The caller frees
+ * the tree.  Returns NULL, with the error in `problem`, if the value is invalid. */
 struct cJSON *json_scan_next(struct slice *text, struct problem *problem);
 
-/* A 64-bit integer that was sent as a string. */
+/* Parses the decimal text of a signed 64-bit integer, which a client has sent as a JSON string.
+ * Returns false if the text is malformed or out of range. */
 bool json_read_signed(const char *text, int64_t *out);
 
-/* ---- single tokens, for fast paths that read a frequent body without building a tree
+/* ---- Reading single tokens
  *
- * Each function skips white space first.  After a mismatch, leave the body to the general parser,
- * which reports any error. */
+ * The fast path for batches uses these functions to read a body without building a tree.  Each
+ * function skips white space first.  They report no errors: after a mismatch, parse the whole body
+ * again with json_parse, which does. */
 
 struct json_scan {
     const unsigned char *at, *end;
@@ -46,7 +52,7 @@ static inline bool json_scan_at_end(struct json_scan *s)
     return s->at == s->end;
 }
 
-/* Consumes `c` if it is next. */
+/* Consumes `c` and returns true if it is the next byte after any white space. */
 static inline bool json_scan_char(struct json_scan *s, char c)
 {
     if (json_scan_at_end(s) || *s->at != c)
@@ -55,10 +61,11 @@ static inline bool json_scan_char(struct json_scan *s, char c)
     return true;
 }
 
-/* A string without escapes, borrowed from the body. */
+/* Consumes a string and points *out to its bytes in the body.  Returns false if the next token is
+ * not a valid string, or if the string contains an escape. */
 bool json_scan_plain(struct json_scan *s, struct slice *out);
 
-/* This member name and its colon. */
+/* Consumes a member's name and the colon after it.  Returns true if that name is `name`. */
 static inline bool json_scan_name(struct json_scan *s, const char *name)
 {
     struct slice found;

@@ -1,10 +1,11 @@
-/* batch.c - POST /batch and POST /txn.  Each is one program, applied entirely or not at all. */
+/* batch.c - the handlers of POST /batch and POST /txn.  All operations of a request become one
+ * command in the Raft log, which is applied entirely or not at all. */
 #include "../handlers.h"
 #include "batch_parser.h"
 
 #include "json_reader.h"
 
-/* ---- the response */
+/* ---- The response */
 
 static void write_listed(struct json *out, const struct kv_result *result)
 {
@@ -20,7 +21,8 @@ static void write_listed(struct json *out, const struct kv_result *result)
     json_bool(out, "more", result->more);
 }
 
-/* The one key that a get, an append or a pop returns. */
+/* Writes the one key that a get, an append or a pop returns.  The result of a pop that claims a key
+ * has the new claim's key first. */
 static void write_item(struct json *out, const struct kv_op *op, const struct kv_result *result)
 {
     struct slice items = result->value;
@@ -54,7 +56,9 @@ static void write_result(struct json *out, const struct kv_op *op, const struct 
     json_bool(out, "ok", true);
     switch (op->type) {
     case KV_ADD:
-        json_string(out, "value", result->value); /* not as a number: most readers keep 53 bits */
+        /* The sum is sent as a string, because most JSON parsers would round a number above
+         * 2^53. */
+        json_string(out, "value", result->value);
         /* fall through */
     case KV_SET:
     case KV_TOUCH:
@@ -90,7 +94,8 @@ static void batch_reply(struct call *call)
 
     if (call_op_failed(call))
         return;
-    /* Decode the operations from the command, since the JSON tree has been freed. */
+    /* The response repeats each operation's type and key.  Decode them from the command, because
+     * the request's JSON tree has been freed. */
     enum err err = command_decode(blob_slice(call->op.write.command), call->worker->ops, &command);
     if (err != OK || command.n != result->n) {
         call_fail_outcome(call, OUTCOME_APPLIED, ERR_INTERNAL, "",
@@ -109,7 +114,7 @@ static void batch_reply(struct call *call)
     call_reply_object(call, 200, &out);
 }
 
-/* ---- the requests */
+/* ---- The requests */
 
 static bool operations_fit(const struct call *call, uint32_t n, struct problem *problem)
 {

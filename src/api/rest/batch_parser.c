@@ -1,5 +1,9 @@
-/* batch_parser.c - the operations of POST /batch and POST /txn: which members each type takes, and
- * their valid values. */
+/* batch_parser.c - parses the operations of POST /batch and POST /txn, such as
+ * {"type":"set","key":"a","value":"1"}.
+ *
+ * The table `members` lists every JSON member that any operation can have, and the table `types`
+ * says which of them each type accepts.  The end of the file has a second, faster parser for the
+ * simplest batches. */
 #include "batch_parser.h"
 
 #include "../json_scan.h"
@@ -53,15 +57,18 @@ static const struct json_member_spec members[MEMBERS] = {
 };
 
 #define BIT(member) (1u << (member))
-#define EITHER(member) (3u << (member)) /* the member or its _b64 twin, which follows it */
+/* The bits of a member such as "key" and of its base64 variant "key_b64", which follows it in the
+ * enum. */
+#define EITHER(member) (3u << (member))
 #define CONDITIONS (BIT(MEMBER_IF_REVISION) | BIT(MEMBER_IF_MATCH) | BIT(MEMBER_IF_NONE_MATCH))
 #define EXPIRY (BIT(MEMBER_TTL) | BIT(MEMBER_LEASE))
 
 static const struct {
     const char *name;
     enum kv_op_type type;
-    unsigned key;     /* the member that names the key, or the prefix */
-    unsigned allowed; /* members, as bits */
+    /* MEMBER_KEY if the operation works on one key, or MEMBER_PREFIX if it works on a prefix. */
+    unsigned key;
+    unsigned allowed; /* The JSON members that this type accepts, as BIT(MEMBER_...). */
 } types[] = {
     { "set", KV_SET, MEMBER_KEY, EITHER(MEMBER_KEY) | EITHER(MEMBER_VALUE) | CONDITIONS | EXPIRY },
     { "get", KV_GET, MEMBER_KEY, EITHER(MEMBER_KEY) | CONDITIONS },
@@ -75,15 +82,15 @@ static const struct {
     { "pop", KV_POP, MEMBER_PREFIX,
       EITHER(MEMBER_PREFIX) | EITHER(MEMBER_TO) | EITHER(MEMBER_VALUE) | EXPIRY },
     { "touch", KV_TOUCH, MEMBER_KEY, EITHER(MEMBER_KEY) | CONDITIONS | BIT(MEMBER_TTL) },
-    /* another name for "set" */
+    /* "put" is an alias of "set".  It comes last, so that responses always say "set". */
     { "put", KV_SET, MEMBER_KEY, EITHER(MEMBER_KEY) | EITHER(MEMBER_VALUE) | CONDITIONS | EXPIRY },
 };
 
 enum { TYPES = sizeof types / sizeof types[0] };
 
-/* One operation that is being read. */
+/* The state of the parser while it reads one operation. */
 struct reading {
-    const char *where; /* "operation 3: " */
+    const char *where; /* The start of each error message, such as "operation 3: ". */
     struct json_value values[MEMBERS];
     struct problem *problem;
 };
@@ -93,7 +100,8 @@ static bool has_either(const struct reading *r, unsigned member)
     return r->values[member].present || r->values[member + 1].present;
 }
 
-/* Requires either the member or its _b64 variant, but not both. */
+/* Sets *bytes from a member such as "key" or from its base64 variant "key_b64".  Returns false
+ * unless exactly one of the two is present. */
 static bool read_either(struct reading *r, unsigned member, struct slice *bytes)
 {
     const struct json_value *plain = &r->values[member], *coded = &r->values[member + 1];
@@ -164,7 +172,7 @@ static bool read_expiry(struct reading *r, struct kv_op *op)
                            r->where);
 }
 
-/* The members of lists and additions other than the key. */
+/* Reads the numeric members: "by", "min" and "max" of an add, and "limit" of a list. */
 static bool read_number(struct reading *r, struct kv_op *op)
 {
     const struct json_value *by = &r->values[MEMBER_BY], *limit = &r->values[MEMBER_LIMIT];
@@ -184,7 +192,9 @@ static bool read_number(struct reading *r, struct kv_op *op)
                            PAGE_KEYS_MAX);
 }
 
-/* The members with which a pop claims a key, after read_expiry. */
+/* Reads the members that turn a pop into a claim.  A claim marks the key as taken, with a leased
+ * key under the prefix "to", instead of deleting it.  Call this after read_expiry, which sets
+ * op->lease. */
 static bool read_claim(struct reading *r, struct kv_op *op)
 {
     static const char hint[] =
@@ -273,7 +283,11 @@ bool batch_read(const struct cJSON *tree, struct kv_op *ops, uint32_t *n, struct
            problem_invalid(problem, "the batch is empty; it must have at least one operation");
 }
 
-/* ---- the fast path */
+/* ---- The fast path
+ *
+ * Building and checking cJSON's tree would cost a batch of sets more than a quarter of its rate
+ * (docs/PERFORMANCE.md).  So the simplest batches are read straight from the body.  Everything
+ * else, including every error, is left to batch_read. */
 
 static bool scan_operation(struct json_scan *s, struct kv_op *op)
 {

@@ -1,4 +1,5 @@
-/* batch_parser.h - operations in the bodies of POST /batch and POST /txn, from JSON. */
+/* batch_parser.h - parses the JSON bodies of POST /batch and POST /txn into key-value
+ * operations. */
 #ifndef API_REST_BATCH_PARSER_H
 #define API_REST_BATCH_PARSER_H
 
@@ -8,29 +9,35 @@
 
 struct cJSON;
 
-/* Reads into `ops`, an array of BATCH_OPS_MAX elements; their bytes are borrowed from the tree,
- * which is to be read once.  What is accepted is within limits.h. */
+/* Parses the body of POST /batch into `ops`, which has room for BATCH_OPS_MAX operations, and sets
+ * *n to their number.  Keys and values are checked against limits.h, and point into `tree`.  Read a
+ * tree only once, because base64 is decoded in place. */
 bool batch_read(const struct cJSON *tree, struct kv_op *ops, uint32_t *n, struct problem *problem);
 
-/* The fast path, without a tree: sets, gets and deletes without escapes, conditions or base64.
- * False only means that it does not apply.  Bytes are borrowed from the body. */
+/* A faster batch_read that needs no cJSON tree.  It handles only sets, gets and deletes without
+ * escapes, conditions or base64.  Returns false for any other body, valid or not, and the caller
+ * then uses batch_read.  Keys and values point into `body`. */
 bool batch_read_fast(struct slice body, struct kv_op *ops, uint32_t *n);
 
-/* Parses one operation of a batch or a transaction.  `where` begins the error message ("operation
- * 3: ").  Only batches allow conditions. */
+/* Parses one operation of a batch or, if `of_txn` is set, of a transaction.  Conditions such as
+ * "if_revision" are allowed only in a batch.  `where` begins each error message, as in "operation
+ * 3: ". */
 bool batch_read_operation(const struct cJSON *element, const char *where, bool of_txn,
                           struct kv_op *op, struct problem *problem);
 
-/* As command_encode_txn wants them. */
+/* A parsed transaction.  `ops` has the comparisons first, then the "then" branch, and then the
+ * "else" branch, as command_encode_txn expects. */
 struct txn {
-    struct kv_op *ops; /* BATCH_OPS_MAX elements, set by the caller */
+    struct kv_op *ops; /* The caller provides this array, with room for BATCH_OPS_MAX operations. */
     uint32_t n_if, n_then, n_else;
 };
 
-/* As batch_read, for POST /txn (txn_parser.c). */
+/* Parses the body of POST /txn into `txn`.  Keys and values are checked against limits.h, and point
+ * into `tree`. */
 bool txn_read(const struct cJSON *tree, struct txn *txn, struct problem *problem);
 
-/* The name of an operation's type, and the member that holds its key. */
+/* These two name a parsed operation in a response.  The first returns its JSON type, such as "set".
+ * The second returns the name of the member that holds its key: "key" or "prefix". */
 const char *batch_type_name(const struct kv_op *op);
 const char *batch_key_member(const struct kv_op *op);
 

@@ -1,5 +1,6 @@
-/* json_reader.c - from a body to members.  json_scan.c validates the bytes, cJSON builds the tree,
- * and here the members are checked against the caller's specs. */
+/* json_reader.c - turns a JSON body into typed values in three steps.  json_scan.c validates the
+ * bytes, cJSON builds a tree, and this file checks each member of an object against the caller's
+ * list of allowed members. */
 #include "json_reader.h"
 
 #include "../json_scan.h"
@@ -52,7 +53,8 @@ static bool read_text(const cJSON *node, enum json_type type, const char *where,
     return true;
 }
 
-/* JSON numbers are exact only up to 2^53. */
+/* cJSON stores numbers as doubles, which hold integers exactly only up to 2^53.  A larger number
+ * may have been rounded, so it is rejected. */
 static bool is_exact_integer(const cJSON *node)
 {
     return cJSON_IsNumber(node) && node->valuedouble > -9007199254740992.0 &&
@@ -101,7 +103,7 @@ static bool read_member(const cJSON *node, enum json_type type, const char *wher
     return true;
 }
 
-/* `n`: there is none. */
+/* Returns the index of the spec with this name, or `n` if there is none. */
 static size_t find_spec(const struct json_member_spec *specs, size_t n, const char *name)
 {
     size_t i = 0;
@@ -126,8 +128,8 @@ bool json_read_object(const struct cJSON *object, const struct json_member_spec 
     if (!cJSON_IsObject(object))
         return problem_invalid(problem, "%sit is %s; it must be an object, as in {...}", where,
                                type_of(object));
-    /* The walk is bounded: one member more than the known ones must be unknown or repeated, which
-     * is an error. */
+    /* This loop runs at most n + 1 times, however large the object is.  After n members, the next
+     * must be unknown or repeated, and either is an error. */
     for (const cJSON *node = object->child; node != NULL; node = node->next) {
         size_t i = find_spec(specs, n, node->string);
         if (i == n) {

@@ -1,4 +1,8 @@
-/* json_reader.h - reads JSON bodies: known members of the right type, each once, nothing else. */
+/* json_reader.h - reads the JSON bodies of REST requests strictly.
+ *
+ * A handler lists the members that an object may have, with their types.  An unknown member, a
+ * repeated member or a wrong type is an error, so a client's typo is never silently ignored.  Every
+ * function that fails puts a message for the client into `problem`. */
 #ifndef API_REST_JSON_READER_H
 #define API_REST_JSON_READER_H
 
@@ -16,38 +20,52 @@ enum json_type {
     JSON_ANY
 };
 
-/* One member that an object may have. */
+/* The name and the type of one member that an object may have. */
 struct json_member_spec {
     const char *name;
     enum json_type type;
 };
 
+/* One member's value.  The member's enum json_type decides which field is set. */
 struct json_value {
     bool present;
-    struct slice text;         /* STRING, and BASE64 decoded; lives as long as the tree */
-    uint64_t count;            /* COUNT: a whole number, not negative, below 2^53; BOOL: 0 or 1 */
-    int64_t integer;           /* INTEGER: a whole number between -2^53 and 2^53, or a larger one in
-                                * a string */
-    const struct cJSON *first; /* ARRAY: its first element or NULL */
-    const struct cJSON *any;   /* ANY: for json_read_any, or json_read_object for an object */
+    /* The text of a JSON_STRING, or the decoded bytes of a JSON_BASE64.  Points into the cJSON
+     * tree. */
+    struct slice text;
+    /* The value of a JSON_COUNT, which is a whole number from 0 to 2^53 - 1.  A JSON_BOOL is stored
+     * here as 0 or 1. */
+    uint64_t count;
+    /* The value of a JSON_INTEGER.  Clients must send it as a string if its magnitude is 2^53 or
+     * more. */
+    int64_t integer;
+    /* The first element of a JSON_ARRAY, or NULL if the array is empty. */
+    const struct cJSON *first;
+    /* The unchecked node of a JSON_ANY.  Pass it on to json_read_any or json_read_object. */
+    const struct cJSON *any;
 };
 
-/* Parses a whole body, whose outermost value must be an object.  NULL: `problem` says why. */
+/* Parses a whole body, whose outermost value must be an object.  The caller frees the tree with
+ * cJSON_Delete.  Returns NULL, with the error in `problem`, if the body is invalid. */
 struct cJSON *json_parse(struct slice body, struct problem *problem);
 
-/* Reads the members of `object` into `values`, in the order of the specs.  An unknown or
- * repeated member or a wrong type is a problem; an absent one is not.  `where` begins the
- * message ("operation 3: ", or "").  Reads each object once: base64 is decoded in place. */
+/* Reads the members of `object` into `values`, so that values[i] belongs to specs[i].  Returns
+ * false if a member is unknown, repeated or of the wrong type.  A missing member is no error, and
+ * has `present` false.  `where` begins each error message, and is "" or a location such as
+ * "operation 3: ".
+ *
+ * Read each object only once, because base64 is decoded in place. */
 bool json_read_object(const struct cJSON *object, const struct json_member_spec *specs, size_t n,
                       const char *where, struct json_value *values, struct problem *problem);
-/* Removes the members of a parsed body that json_read_object would call unknown. */
+/* Removes the members that `specs` does not list from `object`, so that json_read_object then
+ * ignores them. */
 void json_drop_unknown(struct cJSON *object, const struct json_member_spec *specs, size_t n);
 
-/* Reads a JSON_ANY value as `type`. */
+/* Reads a member that was first read as JSON_ANY, now that the caller knows which `type` it must
+ * have. */
 bool json_read_any(const struct cJSON *any, enum json_type type, const char *where,
                    struct json_value *value, struct problem *problem);
 
-/* An array's element that must be a string. */
+/* Points *out to the text of an array element.  Returns false if the element is not a string. */
 bool json_read_text(const struct cJSON *element, const char *where, struct slice *out,
                     struct problem *problem);
 
@@ -56,7 +74,7 @@ bool json_read_text(const struct cJSON *element, const char *where, struct slice
 bool json_read_value(struct slice body, struct cJSON **tree, struct slice *value,
                      struct problem *problem);
 
-/* True if the first byte that is not white space is '{'. */
+/* Returns true if the body begins with '{', apart from white space. */
 bool json_looks_like_object(struct slice body);
 
 #endif
