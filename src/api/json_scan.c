@@ -38,16 +38,18 @@ bool json_scan_plain(struct json_scan *s, struct slice *out)
     struct slice rest = skip_unescaped(s);
     if (s->at == s->end || *s->at != '"' || (rest.size > 0 && u8_check(rest.data, rest.size)))
         return false;
-    *out = slice_of(first, (size_t)(s->at++ - first));
+    *out = slice_of(first, (size_t)(s->at - first));
+    s->at++;
     return true;
 }
 
 bool json_read_signed(const char *text, int64_t *out)
 {
     bool negative = text[0] == '-';
+    const char *digits = negative ? text + 1 : text;
+    uint64_t magnitude_max = negative ? (uint64_t)INT64_MAX + 1 : INT64_MAX;
     uint64_t number;
-    if (!slice_number(slice_text(text + negative), &number) ||
-        number > (uint64_t)INT64_MAX + negative)
+    if (!slice_number(slice_text(digits), &number) || number > magnitude_max)
         return false;
     *out = (int64_t)(negative ? 0 - number : number);
     return true;
@@ -78,7 +80,8 @@ static bool not_json(struct validator *v, const char *what)
 static bool take(struct validator *v, char c)
 {
     bool found = v->in.at < v->in.end && *v->in.at == c;
-    v->in.at += found;
+    if (found)
+        v->in.at++;
     return found;
 }
 
@@ -87,7 +90,8 @@ static void copy_with_quote(struct validator *v)
     if (v->copy == NULL)
         return;
     v->copy = mempcpy(v->copy, v->copied, (size_t)(v->in.at - v->copied));
-    *v->copy++ = '"';
+    *v->copy = '"';
+    v->copy++;
     v->copied = v->in.at;
 }
 
@@ -160,7 +164,7 @@ static bool scan_unicode_escape(struct validator *v)
             "send data with NUL bytes in base64, and append _b64 to the member's name "
             "(\"value_b64\" for \"value\")",
             "JSON strings must not contain NUL (\\u0000 at byte %zu)",
-            (size_t)(v->in.at - v->begin) - 6);
+            (size_t)(v->in.at - v->begin) - strlen("\\u0000"));
     if (unit >= 0xdc00 && unit <= 0xdfff)
         return not_json(v, "an unpaired surrogate");
     if (unit >= 0xd800 && unit <= 0xdbff) {
@@ -204,7 +208,8 @@ static bool scan_items(struct validator *v, bool object)
 {
     char close = object ? '}' : ']';
 
-    if (++v->depth > JSON_DEPTH_MAX)
+    v->depth++;
+    if (v->depth > JSON_DEPTH_MAX)
         return problem_invalid(v->problem, "the body is nested deeper than %d levels",
                                JSON_DEPTH_MAX);
     v->in.at++; /* Skip the opening bracket, which the caller has seen. */
@@ -220,7 +225,8 @@ static bool scan_items(struct validator *v, bool object)
 
 static bool scan_value(struct validator *v)
 {
-    if (++v->values > JSON_VALUES_MAX)
+    v->values++;
+    if (v->values > JSON_VALUES_MAX)
         return problem_set(v->problem, ERR_TOO_LARGE, "",
                            "the body contains more than %d JSON values", JSON_VALUES_MAX);
     if (json_scan_at_end(&v->in))

@@ -133,11 +133,14 @@ void batch_post(struct call *call)
     uint32_t n;
 
     struct kv_op *ops = call->worker->ops;
-    bool is_simple =
+    struct cJSON *tree = NULL;
+    bool is_parsed =
         kv_body_is_plain(call, &problem) && batch_read_fast(http_request_body(call->http), ops, &n);
-    struct cJSON *tree = is_simple ? NULL : kv_parse_body(call, &problem);
-    if ((is_simple || (tree != NULL && batch_read(tree, ops, &n, &problem))) &&
-        operations_fit(call, n, &problem))
+    if (!is_parsed) {
+        tree = kv_parse_body(call, &problem);
+        is_parsed = tree != NULL && batch_read(tree, ops, &n, &problem);
+    }
+    if (is_parsed && operations_fit(call, n, &problem))
         call_write(call, command_encode_program(ops, n), batch_reply);
     else
         call_fail_example(call, &problem, example);

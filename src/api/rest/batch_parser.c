@@ -105,26 +105,29 @@ static bool has_either(const struct reading *r, unsigned member)
 static bool read_either(struct reading *r, unsigned member, struct slice *bytes)
 {
     const struct json_value *plain = &r->values[member], *coded = &r->values[member + 1];
+    const char *plain_name = members[member].name, *coded_name = members[member + 1].name;
 
-    if (plain->present == coded->present)
-        return problem_invalid(r->problem, "%s%s \"%s\" %s \"%s\" %s", r->where,
-                               plain->present ? "both" : "member", members[member].name,
-                               plain->present ? "and" : "or", members[member + 1].name,
-                               plain->present ? "are given; use only one" : "is missing");
+    if (plain->present && coded->present)
+        return problem_invalid(r->problem, "%sboth \"%s\" and \"%s\" are given; use only one",
+                               r->where, plain_name, coded_name);
+    if (!plain->present && !coded->present)
+        return problem_invalid(r->problem, "%smember \"%s\" or \"%s\" is missing", r->where,
+                               plain_name, coded_name);
     *bytes = plain->present ? plain->text : coded->text;
     return true;
 }
 
 static bool read_conditions(struct reading *r, struct kv_op *op)
 {
-    int n = r->values[MEMBER_IF_REVISION].present + r->values[MEMBER_IF_MATCH].present +
-            r->values[MEMBER_IF_NONE_MATCH].present;
+    unsigned n_conditions = 0;
 
     if (r->values[MEMBER_IF_REVISION].present) {
+        n_conditions++;
         op->condition = CONDITION_REVISION;
         op->revision = r->values[MEMBER_IF_REVISION].count;
     }
     if (r->values[MEMBER_IF_NONE_MATCH].present) {
+        n_conditions++;
         if (!slice_equal(r->values[MEMBER_IF_NONE_MATCH].text, slice_text("*")))
             return problem_invalid(r->problem, "%smember \"if_none_match\" must be \"*\"",
                                    r->where);
@@ -132,6 +135,7 @@ static bool read_conditions(struct reading *r, struct kv_op *op)
         op->revision = 0;
     }
     if (r->values[MEMBER_IF_MATCH].present) {
+        n_conditions++;
         struct slice text = r->values[MEMBER_IF_MATCH].text;
         if (slice_equal(text, slice_text("*"))) {
             op->condition = CONDITION_EXISTS;
@@ -144,7 +148,7 @@ static bool read_conditions(struct reading *r, struct kv_op *op)
                 r->where);
         }
     }
-    return n <= 1 ||
+    return n_conditions <= 1 ||
            problem_invalid(r->problem, "%suse only one of if_revision, if_match and if_none_match",
                            r->where);
 }
@@ -297,10 +301,13 @@ static bool scan_operation(struct json_scan *s, struct kv_op *op)
     do {
         if (!json_scan_plain(s, &name) || !json_scan_char(s, ':'))
             return false;
-        struct slice *member = slice_equal(name, slice_text("key"))     ? &key
-                               : slice_equal(name, slice_text("value")) ? &value
-                               : slice_equal(name, slice_text("type"))  ? &type
-                                                                        : NULL;
+        struct slice *member = NULL;
+        if (slice_equal(name, slice_text("key")))
+            member = &key;
+        else if (slice_equal(name, slice_text("value")))
+            member = &value;
+        else if (slice_equal(name, slice_text("type")))
+            member = &type;
         if (member == NULL || member->data != NULL || !json_scan_plain(s, member))
             return false;
     } while (json_scan_char(s, ','));
@@ -321,8 +328,9 @@ bool batch_read_fast(struct slice body, struct kv_op *ops, uint32_t *n)
     if (!json_scan_char(&s, '{') || !json_scan_name(&s, "operations") || !json_scan_char(&s, '['))
         return false;
     do {
-        if (*n == BATCH_OPS_MAX || !scan_operation(&s, &ops[(*n)++]))
+        if (*n == BATCH_OPS_MAX || !scan_operation(&s, &ops[*n]))
             return false;
+        (*n)++;
     } while (json_scan_char(&s, ','));
     return json_scan_char(&s, ']') && json_scan_char(&s, '}') && json_scan_at_end(&s);
 }

@@ -57,8 +57,8 @@ static bool read_text(const cJSON *node, enum json_type type, const char *where,
  * may have been rounded, so it is rejected. */
 static bool is_exact_integer(const cJSON *node)
 {
-    return cJSON_IsNumber(node) && node->valuedouble > -9007199254740992.0 &&
-           node->valuedouble < 9007199254740992.0 &&
+    const double limit = (double)(INT64_C(1) << 53);
+    return cJSON_IsNumber(node) && node->valuedouble > -limit && node->valuedouble < limit &&
            node->valuedouble == (double)(int64_t)node->valuedouble;
 }
 
