@@ -65,7 +65,8 @@ static int take_entries(struct node *node, const struct frame *frame, struct raf
 {
     static struct raft_members members[RAFT_CONFIGS_MAX];
     static struct configuration configuration;
-    uint32_t n_configs = 0, i = 0;
+    uint32_t n_configs = 0;
+    uint32_t i = 0;
     for (; i < frame->raft.msg.append.n; i++) {
         const struct record *record = &frame->raft.records[i];
         const char *unknown = record_unknown_part(record);
@@ -81,7 +82,8 @@ static int take_entries(struct node *node, const struct frame *frame, struct raf
         enum err err = configuration_decode(record->payload, &configuration);
         ASSERT(err == OK);
         members[n_configs] = configuration.members;
-        entries[i].members = &members[n_configs++];
+        entries[i].members = &members[n_configs];
+        n_configs++;
     }
     return (int)i;
 }
@@ -114,16 +116,17 @@ static void on_raft(struct node *node, const struct envelope *envelope, const st
     struct raft_msg message = frame->raft.msg;
     const struct raft_msg *msg = &message;
     raft_id from = envelope->from;
-    if (msg->from != from || msg->to != node->config.identity.id ||
-        (from == node->unknown.leader && msg->term == node->unknown.term))
+    bool is_misaddressed = msg->from != from || msg->to != node->config.identity.id;
+    bool is_from_ignored_leader = from == node->unknown.leader && msg->term == node->unknown.term;
+    if (is_misaddressed || is_from_ignored_leader)
         return;
     static struct raft_entry entries[RAFT_BATCH_MAX];
     struct raft_event event = { .type = RAFT_RECV, .recv.msg = msg };
     struct source source = { 0 };
     message.incarnation = raft_incarnation_of(envelope->incarnation);
     bool replicates = msg->type == RAFT_APPEND || msg->type == RAFT_MARK;
-    if (node->n_log_writes + (replicates ? RESERVED_FROM_APPENDS : RESERVED_FROM_MESSAGES) >=
-        LOG_WRITES_MAX)
+    uint32_t reserved = replicates ? RESERVED_FROM_APPENDS : RESERVED_FROM_MESSAGES;
+    if (node->n_log_writes + reserved >= LOG_WRITES_MAX)
         return; /* the disk is far behind; the leader will send it again */
     if (msg->type == RAFT_APPEND) {
         int n = take_entries(node, frame, entries);
@@ -147,10 +150,11 @@ static void on_raft(struct node *node, const struct envelope *envelope, const st
         lost_on_rejection(node, msg);
         pacing_acknowledged(node, msg);
     }
-    if (core_step(node, &event, &source) != RAFT_OK || msg->term != node->term ||
-        from != node->leader)
+    if (core_step(node, &event, &source) != RAFT_OK)
         return;
-    if (msg->type != RAFT_HEARTBEAT && msg->type != RAFT_APPEND)
+    bool is_from_leader = from == node->leader && msg->term == node->term;
+    bool has_commit_index = msg->type == RAFT_HEARTBEAT || msg->type == RAFT_APPEND;
+    if (!is_from_leader || !has_commit_index)
         return;
     node->leader_commit = msg->type == RAFT_HEARTBEAT ? msg->heartbeat.commit : msg->append.commit;
     node->leader_contact_ms = node_now(node);
@@ -208,6 +212,26 @@ static bool is_ignored(const struct node *node, const struct frame *frame, bool 
     return peers_fence_stops(node, frame) || (involves_witness && needs_data(frame));
 }
 
+static bool dispatch_frames(struct node *node, const struct envelope *envelope, struct blob *body,
+                            struct slice frames)
+{
+    bool is_from_witness = peers_find(node, envelope->from)->witness;
+    for (;;) {
+        struct frame frame;
+        enum err err = frame_decode(&frames, &scratch, &frame);
+        if (err == ERR_FOREIGN && envelope->has_newer_frames)
+            continue;
+        if (err != OK)
+            return err == ERR_NOT_FOUND; /* the end */
+        if (is_ignored(node, &frame, is_from_witness))
+            continue;
+        if (frame.type == FRAME_RAFT)
+            on_raft(node, envelope, &frame, body);
+        else
+            handlers[frame.type](node, envelope->from, &frame);
+    }
+}
+
 enum verdict inbox_body(void *arg, const struct envelope *envelope, struct blob *body,
                         struct slice frames, char *why)
 {
@@ -217,20 +241,10 @@ enum verdict inbox_body(void *arg, const struct envelope *envelope, struct blob 
         return verdict;
 
     peers_find(node, envelope->from)->silent = false;
-    bool is_from_witness = peers_find(node, envelope->from)->witness;
     node->current_sender = envelope->from;
-    struct frame frame;
-    enum err err;
-    while ((err = frame_decode(&frames, &scratch, &frame)) == OK ||
-           (err == ERR_FOREIGN && envelope->has_newer_frames))
-        if (err != OK || is_ignored(node, &frame, is_from_witness))
-            continue;
-        else if (frame.type == FRAME_RAFT)
-            on_raft(node, envelope, &frame, body);
-        else
-            handlers[frame.type](node, envelope->from, &frame);
+    bool is_intact = dispatch_frames(node, envelope, body, frames);
     node->current_sender = 0;
-    if (err != ERR_NOT_FOUND) {
+    if (!is_intact) {
         snprintf(why, REFUSAL_MAX, "a frame in this body is damaged");
         if (peers_may_log(node, peers_find(node, envelope->from)))
             log_recurring(LOG_LEVEL_WARN, "a peer sent a damaged frame", "peer=%016" PRIx64,

@@ -59,7 +59,9 @@ enum {
 };
 
 struct timers {
-    uint64_t tick_ms, announce_ms, greet_ms;
+    uint64_t tick_ms;
+    uint64_t announce_ms;
+    uint64_t greet_ms;
     uint64_t clock_ms; /* no attempt to move the state's clock before this */
     uint64_t stop_ms;  /* the shutdown deadline */
     bool out_of_time;  /* it has passed, and all pending ops were completed */
@@ -277,6 +279,18 @@ static void authorize(struct node *node, struct op *op, bool catching_up)
         status_complete(node, op);
 }
 
+static enum consistency choose_consistency(const struct node *node, enum consistency requested,
+                                           bool catching_up)
+{
+    if (node_awaits_jump(node))
+        return CONSISTENCY_LINEARIZABLE;
+    bool may_read_locally = requested == CONSISTENCY_SERIALIZABLE ||
+                            (requested == CONSISTENCY_AVAILABLE && node->leader == 0);
+    if (!may_read_locally)
+        return requested;
+    return catching_up ? CONSISTENCY_LINEARIZABLE : CONSISTENCY_STALE;
+}
+
 void node_submit(struct node *node, struct op *op)
 {
     bool catching_up = node_is_catching_up(node);
@@ -287,11 +301,7 @@ void node_submit(struct node *node, struct op *op)
     op->elsewhere = false;
     if (op->type == OP_KEEPALIVE)
         leases_encode_keepalive(op);
-    if (op->read.consistency == CONSISTENCY_SERIALIZABLE ||
-        (op->read.consistency == CONSISTENCY_AVAILABLE && node->leader == 0))
-        op->read.consistency = catching_up ? CONSISTENCY_LINEARIZABLE : CONSISTENCY_STALE;
-    if (node_awaits_jump(node))
-        op->read.consistency = CONSISTENCY_LINEARIZABLE;
+    op->read.consistency = choose_consistency(node, op->read.consistency, catching_up);
     if (refusal != OK)
         node_complete(node, op, refusal);
     else if (op->at_leader && status_redirect_to_leader(node, op))
@@ -327,9 +337,9 @@ const struct identity *node_identity(const struct node *node)
     return &node->config.identity;
 }
 
-/* ---- the member's name and addresses are announced through the log */
+/* ---- the member's name and addresses are is_announced through the log */
 
-static bool announced(struct node *node)
+static bool is_announced(struct node *node)
 {
     const struct identity *own = &node->config.identity;
     const struct member_info *member = statemachine_member(node->sm, own->id);
@@ -350,7 +360,7 @@ static void announce(struct node *node)
     if (node->now_ms < announce_deadline(node))
         return;
     node->timers->announce_ms = node->now_ms + node_retry_ms(node);
-    if (announced(node)) {
+    if (is_announced(node)) {
         node->timers->announce_ms = UINT64_MAX;
         return;
     }
@@ -450,7 +460,7 @@ static void tick(struct node *node)
     repair_tick(node);
     reads_update_freshness(node); /* a leader gets no heartbeats that would do this */
     /* An earlier run's announcement may have been applied since this run checked its own. */
-    if (node->timers->announce_ms == UINT64_MAX && !announced(node))
+    if (node->timers->announce_ms == UINT64_MAX && !is_announced(node))
         node->timers->announce_ms = node->now_ms;
 }
 
@@ -707,7 +717,8 @@ static void state_done(void *arg, struct state_job *job)
 
 static void snapshot_done(void *arg, struct snapshot_job *job)
 {
-    if (job->type <= SNAPSHOT_DROP)
+    bool is_for_sender = job->type <= SNAPSHOT_DROP;
+    if (is_for_sender)
         sender_job_done(arg, job);
     else if (job->type == SNAPSHOT_SCRUB || job->type == SNAPSHOT_END_SCRUB)
         scrub_done(arg, job);
@@ -919,10 +930,10 @@ bool node_stopped(const struct node *node)
         return false;
     if (node_now(node) >= node->timers->stop_ms)
         return true;
-    bool leads = node->role == RAFT_LEADER && leadership_has_successor(node);
-    return !leads && !has_requests(node) &&
-           statemachine_applied(node->sm) == statemachine_durable(node->sm) &&
-           !statemachine_urgent(node->sm);
+    bool awaits_handover = node->role == RAFT_LEADER && leadership_has_successor(node);
+    bool is_flushed = statemachine_applied(node->sm) == statemachine_durable(node->sm) &&
+                      !statemachine_urgent(node->sm);
+    return !awaits_handover && !has_requests(node) && is_flushed;
 }
 
 void node_free(struct node *node)

@@ -7,6 +7,8 @@
 
 TAILQ_HEAD(op_list, op);
 
+enum { FORWARDED_TIMEOUT_MAX_MS = 10 * 60 * 1000 };
+
 /* Takes the oldest off the list; NULL: it is empty. */
 static inline struct op *op_list_pop(struct op_list *list)
 {
@@ -16,25 +18,26 @@ static inline struct op *op_list_pop(struct op_list *list)
     return op;
 }
 
-/* Initialises `over`, and moves expired ops to it; with `cancelled`, cancelled ops too. */
-static inline void op_list_expire(struct op_list *list, uint64_t now_ms, bool cancelled,
-                                  struct op_list *over)
+/* Initialises `expired`, and moves expired ops to it; with `cancelled`, cancelled ops too. */
+static inline void op_list_expire(struct op_list *list, uint64_t now_ms, bool with_cancelled,
+                                  struct op_list *expired)
 {
-    TAILQ_INIT(over);
+    TAILQ_INIT(expired);
     struct op *op, *next;
     TAILQ_FOREACH_SAFE (op, list, link, next) {
-        if (op->deadline_ms > now_ms &&
-            !(cancelled && atomic_load_explicit(&op->cancelled, memory_order_relaxed)))
+        bool is_cancelled =
+            with_cancelled && atomic_load_explicit(&op->cancelled, memory_order_relaxed);
+        if (op->deadline_ms > now_ms && !is_cancelled)
             continue;
         TAILQ_REMOVE(list, op, link);
-        TAILQ_INSERT_TAIL(over, op, link);
+        TAILQ_INSERT_TAIL(expired, op, link);
     }
 }
 
 /* The timeout to send with a forwarded request. */
 static inline uint32_t op_time_left(const struct op *op, uint64_t now_ms)
 {
-    return (uint32_t)min_u64(excess(op->deadline_ms, now_ms), 600000);
+    return (uint32_t)min_u64(excess(op->deadline_ms, now_ms), FORWARDED_TIMEOUT_MAX_MS);
 }
 
 #endif

@@ -85,7 +85,8 @@ static void adopt_announced_addresses(struct node *node)
         char raft_addr[ADDRESS_MAX + 1];
         if (peer == NULL || peer->moved || announced[i].raft_addr.size > ADDRESS_MAX)
             continue;
-        *(char *)slice_copy(raft_addr, announced[i].raft_addr) = '\0';
+        slice_copy(raft_addr, announced[i].raft_addr);
+        raft_addr[announced[i].raft_addr.size] = '\0';
         peers_set_address(node, peer, raft_addr);
     }
 }
@@ -140,12 +141,17 @@ void peers_greet_all(struct node *node)
 bool peers_is_duplicate(struct peer *peer, uint64_t request)
 {
     enum { RUNS = sizeof peer->last_requests / sizeof peer->last_requests[0] };
-    uint32_t i = 0;
-    while (i < RUNS && peer->last_requests[i] >> 32 != request >> 32)
-        i++;
-    if (i < RUNS && request <= peer->last_requests[i])
-        return true;
-    peer->last_requests[i < RUNS ? i : peer->n_runs++ % RUNS] = request;
+    for (uint32_t i = 0; i < RUNS; i++) {
+        bool is_same_run = peer->last_requests[i] >> 32 == request >> 32;
+        if (!is_same_run)
+            continue;
+        if (request <= peer->last_requests[i])
+            return true;
+        peer->last_requests[i] = request;
+        return false;
+    }
+    peer->last_requests[peer->n_runs % RUNS] = request;
+    peer->n_runs++;
     return false;
 }
 

@@ -40,7 +40,9 @@
 
 static void copy_text(char *out, size_t size, struct slice text)
 {
-    *(char *)slice_copy(out, slice_of(text.data, min_u64(text.size, size - 1))) = '\0';
+    size_t length = min_u64(text.size, size - 1);
+    slice_copy(out, slice_of(text.data, length));
+    out[length] = '\0';
 }
 
 static void leader_http(const struct node *node, char out[ADDRESS_MAX + 1])
@@ -75,7 +77,9 @@ static void witness_status(const struct node *node, struct node_status *out)
     out->bypassed = node->modes.bypassed;
     if (node->fewer_copies_ms != 0)
         out->fewer_copies_ms = node_now(node) - node->fewer_copies_ms + 1;
-    for (uint32_t i = 0; i < node->n_peers && node->leader == 0 && out->refused_by_mark == 0; i++)
+    if (node->leader != 0)
+        return;
+    for (uint32_t i = 0; i < node->n_peers && out->refused_by_mark == 0; i++)
         if (raft_is_before(raft_last_position(node->raft), node->peers[i].report.mark))
             note_refusal(node, node->peers[i].report.mark.index, out);
 }
@@ -222,26 +226,38 @@ const char *node_address(const struct node *node, raft_id id)
 
 static uint32_t list_transfers(const struct node *node, struct node_transfer *out)
 {
-    uint32_t n = fetch_transfer(node, out);
-    n += defrag_transfer(node, out + n);
+    uint32_t n = 0;
+    if (fetch_transfer(node, &out[n]))
+        n++;
+    if (defrag_transfer(node, &out[n]))
+        n++;
     return n + sender_transfers(node, out + n, NODE_TRANSFERS_MAX - n);
 }
 
 /* Terms never fall along a log, so a binary search finds where each begins. */
+static raft_index first_index_of_term(const struct raft *raft, raft_term term, raft_index last)
+{
+    raft_index low = raft_first_index(raft);
+    raft_index high = last;
+    while (low < high) {
+        raft_index middle = low + (high - low) / 2;
+        if (raft_term_at(raft, middle) == term)
+            high = middle;
+        else
+            low = middle + 1;
+    }
+    return high;
+}
+
 static uint32_t newest_log_terms(const struct raft *raft, struct raft_run *out)
 {
     uint32_t n = 0;
-    raft_index first = raft_first_index(raft);
-    for (raft_index at = raft_last_index(raft); at >= first && n < NODE_LOG_TERMS_MAX; at--) {
-        raft_term term = raft_term_at(raft, at);
-        for (raft_index low = first; low < at;) {
-            raft_index middle = low + (at - low) / 2;
-            if (raft_term_at(raft, middle) == term)
-                at = middle;
-            else
-                low = middle + 1;
-        }
-        out[n++] = (struct raft_run){ .first = at, .term = term };
+    raft_index last = raft_last_index(raft);
+    while (last >= raft_first_index(raft) && n < NODE_LOG_TERMS_MAX) {
+        raft_term term = raft_term_at(raft, last);
+        raft_index first = first_index_of_term(raft, term, last);
+        out[n++] = (struct raft_run){ .first = first, .term = term };
+        last = first - 1;
     }
     return n;
 }

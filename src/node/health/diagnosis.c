@@ -16,10 +16,14 @@ static int64_t majority_bound(const struct cluster_sample *all, const int64_t *v
 {
     int64_t bound = UNKNOWN;
     for (uint32_t i = 0; i < all->n; i++) {
-        uint32_t voters = 0, within = 0;
+        uint32_t voters = 0;
+        uint32_t within = 0;
         for (uint32_t j = 0; j < all->n; j++) {
-            voters += all->at[j].voter;
-            within += all->at[j].voter && values[j] <= values[i];
+            if (!all->at[j].voter)
+                continue;
+            voters++;
+            if (values[j] <= values[i])
+                within++;
         }
         if (within > voters / 2 && values[i] < bound)
             bound = values[i];
@@ -76,9 +80,14 @@ uint8_t diagnosis_symptoms(const struct cluster_sample *all)
     }
     bool far = trips[all->self] / 1000 > all->election_min_ms / ELECTION_PART;
     int64_t clock_ms = diagnosis_clock_ms(all);
-    return (uint8_t)(is_slow(all, disks) << DEGRADED_DISK |
-                     (far && is_slow(all, trips)) << DEGRADED_NETWORK |
-                     (clock_ms > CLOCK_OFF_MS || clock_ms < -CLOCK_OFF_MS) << DEGRADED_CLOCK);
+    uint8_t symptoms = 0;
+    if (is_slow(all, disks))
+        symptoms |= 1 << DEGRADED_DISK;
+    if (far && is_slow(all, trips))
+        symptoms |= 1 << DEGRADED_NETWORK;
+    if (clock_ms > CLOCK_OFF_MS || clock_ms < -CLOCK_OFF_MS)
+        symptoms |= 1 << DEGRADED_CLOCK;
+    return symptoms;
 }
 
 void diagnosis_advance(struct degradation_tracker *tracker, uint8_t symptoms, uint32_t onset_checks)

@@ -28,9 +28,9 @@
 #include <string.h>
 
 enum {
-    NEWEST_MAX = 1024, /* entries for which the state's digest is remembered */
-    ASKED_MAX = 8,     /* additional digests remembered because they were requested */
-    REPEAT = 10,       /* election timeouts after which the same question is asked again */
+    NEWEST_MAX = 1024,   /* entries for which the state's digest is remembered */
+    ASKED_MAX = 8,       /* additional digests remembered because they were requested */
+    ROUND_TIMEOUTS = 10, /* election timeouts after which the same question is asked again */
 };
 
 struct digest_sample {
@@ -51,11 +51,13 @@ struct digests {
     uint64_t round; /* its number */
     raft_term round_term;
     raft_index index;
-    raft_id wanted_by;         /* the leader waits until this node has applied it; 0: no */
-    uint64_t round_ms, due_ms; /* as leader: begun; next periodic send */
-    bool decided, undecided;   /* as leader: there is a majority; all differ */
-    bool missed;               /* as leader: a node could not supply a digest */
-    bool changed;              /* for the next run: divergence changed, or our digest is ready */
+    raft_id wanted_by; /* the leader waits until this node has applied it; 0: no */
+    uint64_t round_ms;
+    uint64_t due_ms; /* as leader: begun; next periodic send */
+    bool decided;
+    bool undecided; /* as leader: there is a majority; all differ */
+    bool missed;    /* as leader: a node could not supply a digest */
+    bool changed;   /* for the next run: divergence changed, or our digest is ready */
 };
 
 /* ---- this node's past digests */
@@ -75,7 +77,8 @@ static bool digest_at(const struct node *node, raft_index index, uint64_t *out)
 static void remember_digest(struct node *node, raft_index index, uint64_t digest)
 {
     struct digests *d = node->digests;
-    d->asked[d->n_asked++ % ASKED_MAX] = (struct digest_sample){ index, digest };
+    d->asked[d->n_asked % ASKED_MAX] = (struct digest_sample){ index, digest };
+    d->n_asked++;
 }
 
 /* ---- divergence */
@@ -121,10 +124,12 @@ void digest_contradicted(struct node *node, raft_index index)
 static void count_confirmations(struct node *node)
 {
     struct digests *d = node->digests;
-    uint32_t voters = configs_copies(configs_current(node)), agree = 0;
+    uint32_t voters = configs_copies(configs_current(node));
+    uint32_t agree = 0;
     for (uint32_t i = 0; i < node->n_peers; i++)
-        agree += node->peers[i].digest.confirms && configs_is_voter(node, node->peers[i].id);
-    if (2 * agree <= voters)
+        if (node->peers[i].digest.confirms && configs_is_voter(node, node->peers[i].id))
+            agree++;
+    if (agree <= voters / 2)
         return;
     d->verification = 0;
     set_divergence(node, DIVERGENCE_CONFIRMED, d->claimed.index);
@@ -181,7 +186,7 @@ static void send_request(struct node *node, const struct peer *peer)
     peers_send(node, peer->id, LANE_CONTROL, false, &frame);
 }
 
-static bool votes(const struct peer *peer)
+static bool has_sent_digest(const struct peer *peer)
 {
     return peer->digest.answered && peer->digest.answer == DIGEST_KNOWN;
 }
@@ -211,15 +216,16 @@ static void send_requests(struct node *node, bool is_periodic)
     bool ended = d->decided || d->undecided;
     for (uint32_t i = 0; i < node->n_peers; i++) {
         struct peer *peer = &node->peers[i];
-        bool agrees = d->decided && votes(peer) && peer->digest.digest == d->agreed.digest;
-        bool knows =
-            peer->digest.answered && peer->digest.answer == DIGEST_DIVERGED; /* it differs */
-        if (knows || (d->decided && votes(peer) && !agrees))
+        bool agrees =
+            d->decided && has_sent_digest(peer) && peer->digest.digest == d->agreed.digest;
+        bool knows_it_differs = peer->digest.answered && peer->digest.answer == DIGEST_DIVERGED;
+        if (knows_it_differs || (d->decided && has_sent_digest(peer) && !agrees))
             log_diverged_peer(peer, d->index);
         else if (agrees)
             log_agreeing_peer(peer, d->index);
-        if (knows || peer->witness || (agrees && peer->digest.notified) ||
-            (!is_periodic && (!ended || peer->digest.notified)))
+        bool is_finished = knows_it_differs || peer->witness || (agrees && peer->digest.notified);
+        bool lacks_result = ended && !peer->digest.notified;
+        if (is_finished || !(is_periodic || lacks_result))
             continue;
         peer->digest.notified = ended;
         send_request(node, peer);
@@ -245,7 +251,9 @@ static void begin_round(struct node *node, uint64_t now_ms)
 
 struct count {
     uint64_t votes[RAFT_MEMBERS_MAX];
-    uint32_t n, voters, best;
+    uint32_t n;
+    uint32_t voters;
+    uint32_t best;
     uint64_t digest; /* of the best */
 };
 
@@ -253,7 +261,8 @@ static void count_vote(struct count *count, uint64_t digest)
 {
     uint32_t same = 1;
     for (uint32_t i = 0; i < count->n; i++)
-        same += count->votes[i] == digest;
+        if (count->votes[i] == digest)
+            same++;
     count->votes[count->n++] = digest;
     if (same > count->best) {
         count->best = same;
@@ -280,7 +289,7 @@ static void count_votes(struct node *node, struct count *count)
         count->voters++;
         if (members[i].id == node->config.identity.id && own_vote(node, &own))
             count_vote(count, own);
-        else if (peer != NULL && votes(peer))
+        else if (peer != NULL && has_sent_digest(peer))
             count_vote(count, peer->digest.digest);
     }
 }
@@ -291,7 +300,7 @@ static void decide(struct node *node)
     struct digests *d = node->digests;
     struct count count;
     count_votes(node, &count);
-    if (2 * count.best > count.voters) {
+    if (count.best > count.voters / 2) {
         d->agreed = (struct digest_sample){ d->index, count.digest };
         d->counted = true;
         d->undecided = false;
@@ -301,7 +310,9 @@ static void decide(struct node *node)
         return;
     }
     bool late = node_now(node) >= d->round_ms + raft_network_timeout(node->raft);
-    if (d->undecided || 2 * count.n <= count.voters || (count.n < count.voters && !late))
+    bool has_majority_replied = count.n > count.voters / 2;
+    bool awaits_replies = count.n < count.voters && !late;
+    if (d->undecided || !has_majority_replied || awaits_replies)
         return;
     d->undecided = true;
     uint64_t own;
@@ -324,7 +335,7 @@ void digest_on_reply(struct node *node, raft_id from, const struct frame *frame)
     peer->digest.answered = true;
     peer->digest.answer = frame->digest_reply.status;
     peer->digest.digest = frame->digest_reply.digest;
-    d->missed = d->missed || !votes(peer);
+    d->missed = d->missed || !has_sent_digest(peer);
     decide(node);
     send_requests(node, false);
 }
@@ -404,9 +415,10 @@ uint64_t digest_deadline(const struct node *node)
 static bool round_is_due(const struct node *node, uint64_t now_ms)
 {
     const struct digests *d = node->digests;
-    return d->round_term != node->term ||
-           now_ms >= d->round_ms + REPEAT * (uint64_t)node->config.election_min_ms ||
-           ((d->decided || d->missed) && d->index < raft_last_index(node->raft));
+    uint64_t expiry_ms = d->round_ms + ROUND_TIMEOUTS * (uint64_t)node->config.election_min_ms;
+    bool is_over = d->decided || d->missed;
+    bool has_log_grown = d->index < raft_last_index(node->raft);
+    return d->round_term != node->term || now_ms >= expiry_ms || (is_over && has_log_grown);
 }
 
 bool digest_run(struct node *node, uint64_t now_ms)

@@ -30,7 +30,8 @@ enum {
     SILENT_MS = 3000,      /* an older report or reply is ignored */
     DISK_IDLE_CHECKS = 10, /* checks without a write before disk samples are discarded */
 };
-_Static_assert(CHECK_MIN_MS *ONSET_CHECKS == DEGRADED_AFTER_MIN_MS, "the option is not rounded up");
+_Static_assert((CHECK_MIN_MS * ONSET_CHECKS) == DEGRADED_AFTER_MIN_MS,
+               "the option is not rounded up");
 #define CLOCK_APART_MAX_MS (1ULL << 50) /* whatever a peer claims, sums do not overflow */
 
 struct probes {
@@ -52,7 +53,8 @@ struct probes {
 
 static void add_sample(struct timings *samples, uint64_t us)
 {
-    samples->us[samples->next] = (uint32_t)min_u64(us + (us == 0), UINT32_MAX);
+    uint64_t nonzero_us = max_u64(us, 1); /* unused */
+    samples->us[samples->next] = (uint32_t)min_u64(nonzero_us, UINT32_MAX);
     samples->next = (samples->next + 1) % TIMINGS;
 }
 
@@ -78,7 +80,9 @@ void probes_on_report(struct node *node, raft_id from, const struct frame *frame
     struct peer *peer = peers_find(node, from);
     peer->report = frame->report;
     peer->report_ms = node_now(node);
-    if (frame->report.pinned_term - node->term <= 1)
+    bool is_for_this_or_next_term =
+        frame->report.pinned_term == node->term || frame->report.pinned_term == node->term + 1;
+    if (is_for_this_or_next_term)
         node->pinned_term = frame->report.pinned_term;
     peer->report_valid_until_ms =
         node_now(node) + max_u64(SILENT_MS, raft_commit_timeout(node->raft));
@@ -99,7 +103,9 @@ void probes_peer_lost(struct node *node, raft_id id)
     struct peer *peer = peers_find(node, id);
     if (peer == NULL)
         return;
-    if (configs_copies(configs_current(node)) < configs_voters(configs_current(node)))
+    bool has_witness =
+        configs_copies(configs_current(node)) < configs_voters(configs_current(node));
+    if (has_witness)
         peer->probe.valid_until_ms = 0; /* the timeouts must stretch to the witness at once */
     if (peer->report.pause_ms == 0)
         return;
@@ -119,7 +125,8 @@ static int64_t clock_ahead_ms(uint64_t theirs_ms, uint64_t ours_ms, uint64_t tri
 void probes_on_reply(struct node *node, raft_id from, const struct frame *frame)
 {
     struct peer *peer = peers_find(node, from);
-    uint64_t sent_us = frame->request, wall_ms = node->host.wall_ms(node->host.arg);
+    uint64_t sent_us = frame->request;
+    uint64_t wall_ms = node->host.wall_ms(node->host.arg);
     if (sent_us < node->probes->started_us || sent_us <= peer->probe.answered_us ||
         sent_us > peer->probe.sent_us)
         return;
@@ -143,8 +150,10 @@ static void send_report(struct node *node, raft_id to, bool measure)
     if (measure && peer->probe.answered_us < peer->probe.sent_us &&
         node_now(node) >= peer->probe.valid_until_ms)
         peer->probe.unanswered++;
-    if (measure)
-        frame.request = peer->probe.sent_us = node_now_us(node);
+    if (measure) {
+        peer->probe.sent_us = node_now_us(node);
+        frame.request = peer->probe.sent_us;
+    }
     frame.report.health = health_own(node);
     frame.report.space = space_last_sample(node)->report;
     frame.report.write_ms =
@@ -201,9 +210,11 @@ static void measure_links(struct node *node, uint64_t now_ms)
         const struct peer *peer = peers_find(node, members->at[i].id);
         if (peer == NULL || now_ms >= peer->probe.valid_until_ms)
             continue;
-        own->blocked |= (uint16_t)(peer->is_blocked << own->n);
+        if (peer->is_blocked)
+            own->blocked |= (uint16_t)(1 << own->n);
         own->peer[own->n] = peer->id;
-        own->round_trip_us[own->n++] = peer->probe.round_trip_us;
+        own->round_trip_us[own->n] = peer->probe.round_trip_us;
+        own->n++;
     }
 }
 
@@ -241,8 +252,10 @@ static void diagnose(struct node *node, uint32_t onset_checks)
     node->degraded = own->degraded = probes->tracker.degraded;
     probes->all.at[probes->all.self].measured = *own;
     for (int i = 0; i < DEGRADATIONS; i++) {
-        bool degraded = own->degraded >> i & 1;
-        if ((own->degraded ^ before) >> i & 1)
+        unsigned bit = 1U << i;
+        bool degraded = own->degraded & bit;
+        bool has_changed = (own->degraded ^ before) & bit;
+        if (has_changed)
             log_write(degraded ? LOG_LEVEL_WARN : LOG_LEVEL_INFO,
                       degraded ? "this node is degraded" : "this node has recovered",
                       "cause=%s log_write_us=%u majority_round_trip_us=%u clock_ahead_ms=%" PRId64,
@@ -293,7 +306,7 @@ void probes_run(struct node *node)
     int self = configuration_slot(current, node->config.identity.id);
     uint32_t every_ms =
         diagnoses ? (uint32_t)min_u64(degraded_after_ms / ONSET_CHECKS, REPORT_MS) : REPORT_MS;
-    every_ms = every_ms > CHECK_MIN_MS ? every_ms : CHECK_MIN_MS;
+    every_ms = (uint32_t)max_u64(every_ms, CHECK_MIN_MS);
     probes->check_ms = now_ms + every_ms;
     /* A node that is being removed may have to be elected, and its timeouts need measurements. */
     bool campaigns = node->role == RAFT_PRECANDIDATE || node->role == RAFT_CANDIDATE;

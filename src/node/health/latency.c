@@ -89,9 +89,12 @@ static uint32_t awaited_pause_ms(const struct node *node)
 {
     bool leads = node->role == RAFT_LEADER;
     uint64_t ms = leads ? latency_pause_ms(node) : 0;
-    for (uint32_t i = 0; i < node->n_peers; i++)
-        if (leads ? node->peers[i].member : node->peers[i].id == node->leader)
-            ms = max_u64(ms, node->peers[i].report.pause_ms);
+    for (uint32_t i = 0; i < node->n_peers; i++) {
+        const struct peer *peer = &node->peers[i];
+        bool is_awaited = leads ? peer->member : peer->id == node->leader;
+        if (is_awaited)
+            ms = max_u64(ms, peer->report.pause_ms);
+    }
     return (uint32_t)min_u64(ms, PAUSE_MAX_MS);
 }
 
@@ -112,10 +115,13 @@ static struct raft_latency measure(const struct node *node, uint64_t now_ms)
         }
     }
     /* A near witness must not make a distant node look late. */
-    for (uint32_t i = 0; i < members->n; i++)
-        for (uint32_t j = 0; j < members->n && members->at[i].witness; j++)
+    for (uint32_t i = 0; i < members->n; i++) {
+        if (!members->at[i].witness)
+            continue;
+        for (uint32_t j = 0; j < members->n; j++)
             if (members->at[j].voter && trips[j] != UNKNOWN)
                 trips[i] = max_u64(trips[i], trips[j]);
+    }
     return (struct raft_latency){
         .write_ms = majority_ms(node, writes, members->n, WRITE_MAX_MS),
         .round_trip_ms = majority_ms(node, trips, members->n, ROUND_TRIP_MAX_MS),

@@ -26,23 +26,37 @@
 
 enum {
     BACKOFF_MAX_TIMEOUTS = 32,
+    BACKOFF_RESET_TIMEOUTS = 2 * BACKOFF_MAX_TIMEOUTS,
     DISTANCE_STEP_US = 10 * 1000, /* smaller differences between round trips are noise */
 };
 
 static const struct {
     const char *name;
-    enum health worst; /* of the successor */
-    bool is_fault;     /* the successor may have it too, so its health must be stable */
-    bool is_optional;  /* this leader still serves, so it risks no attempt that may fail */
+    enum health worst_successor; /* of the successor */
+    bool needs_stable_health;    /* the successor may have it too, so its health must be stable */
+    bool is_optional; /* this leader still serves, so it risks no attempt that may fail */
 } REASONS[] = {
-    [YIELD_REQUESTED] = { "requested", HEALTH_FULL, false, false },
-    [YIELD_REMOVED] = { "removed", HEALTH_FULL, false, false },
-    [YIELD_PRIORITY] = { "priority", HEALTH_OK, true, true },
-    [YIELD_STOPPING] = { "stopping", HEALTH_BEHIND, false, false },
-    [YIELD_DISK] = { "disk", HEALTH_BEHIND, true, false },
-    [YIELD_SPACE] = { "space", HEALTH_FULL, false, false },
-    [YIELD_DEFRAGMENTING] = { "defragmenting", HEALTH_SLOW, false, false },
-    [YIELD_DEGRADED] = { "degraded", HEALTH_OK, true, true },
+    [YIELD_REQUESTED] = { .name = "requested", .worst_successor = HEALTH_FULL },
+    [YIELD_REMOVED] = { .name = "removed", .worst_successor = HEALTH_FULL },
+    [YIELD_PRIORITY] = { .name = "priority",
+                         .worst_successor = HEALTH_OK,
+                         .needs_stable_health = true,
+                         .is_optional = true },
+    [YIELD_STOPPING] = { .name = "stopping", .worst_successor = HEALTH_BEHIND },
+    [YIELD_DISK] = { .name = "disk",
+                     .worst_successor = HEALTH_BEHIND,
+                     .needs_stable_health = true },
+    [YIELD_SPACE] = { .name = "space", .worst_successor = HEALTH_FULL },
+    [YIELD_DEFRAGMENTING] = { .name = "defragmenting", .worst_successor = HEALTH_SLOW },
+    [YIELD_DEGRADED] = { .name = "degraded",
+                         .worst_successor = HEALTH_OK,
+                         .needs_stable_health = true,
+                         .is_optional = true },
+};
+
+struct backoff {
+    uint64_t since_ms;
+    uint64_t timeouts;
 };
 
 struct leadership {
@@ -51,9 +65,8 @@ struct leadership {
         raft_term term;
         uint64_t until_ms;
     } last;
-    struct backoff {
-        uint64_t since_ms, timeouts;
-    } backoff[sizeof REASONS / sizeof REASONS[0]], step_down;
+    struct backoff backoff[sizeof REASONS / sizeof REASONS[0]];
+    struct backoff step_down;
     bool is_unfit; /* as the Raft core knows */
 };
 
@@ -94,21 +107,29 @@ static bool reaches_majority(const struct node *node, raft_id id)
            !blocked_from_majority(node, id);
 }
 
+static bool is_voter_in(const struct configuration *configuration, raft_id id)
+{
+    int slot = configuration_slot(configuration, id);
+    return slot >= 0 && configuration->members.at[slot].voter;
+}
+
 static bool is_eligible(const struct node *node, const struct yield *yield, raft_id id)
 {
-    const struct configuration *among = yield->voter_in;
     const struct peer *peer = peers_find(node, id);
-    int slot = among != NULL ? configuration_slot(among, id) : 0;
-    if (peer == NULL || peer->witness || (yield->id != 0 && yield->id != id) ||
-        (among != NULL && (slot < 0 || !among->members.at[slot].voter)))
+    if (peer == NULL || peer->witness)
+        return false;
+    if (yield->id != 0 && yield->id != id)
+        return false;
+    if (yield->voter_in != NULL && !is_voter_in(yield->voter_in, id))
         return false;
     if (yield->reason == YIELD_PRIORITY && !is_preferred(node, peer))
         return false;
-    if (REASONS[yield->reason].is_fault && health_age_ms(node, id) < node->config.election_max_ms)
+    if (REASONS[yield->reason].needs_stable_health &&
+        health_age_ms(node, id) < node->config.election_max_ms)
         return false;
     if (REASONS[yield->reason].is_optional && !reaches_majority(node, id))
         return false;
-    return health_of(node, id) <= REASONS[yield->reason].worst &&
+    return health_of(node, id) <= REASONS[yield->reason].worst_successor &&
            peer->report.space.free_bytes >= yield->free_bytes;
 }
 
@@ -121,11 +142,13 @@ static struct rank rank_of(const struct node *node, const struct raft_progress *
 {
     const struct leadership *l = node->leadership;
     bool has_failed = l->last.term == node->term && l->last.to == member->id;
-    return (struct rank){ { has_failed, health_of(node, member->id),
-                            !reaches_majority(node, member->id),
-                            ~(uint64_t)peers_find(node, member->id)->report.priority,
-                            probes_majority_us(node, member->id) / DISTANCE_STEP_US, ~member->match,
-                            ~member->last_contact } };
+    bool lacks_majority = !reaches_majority(node, member->id);
+    uint64_t priority = peers_find(node, member->id)->report.priority;
+    uint64_t distance = probes_majority_us(node, member->id) / DISTANCE_STEP_US;
+    /* Subtracting from the maximum puts the higher value first. */
+    return (struct rank){ { has_failed, health_of(node, member->id), lacks_majority,
+                            UINT64_MAX - priority, distance, UINT64_MAX - member->match,
+                            UINT64_MAX - member->last_contact } };
 }
 
 static bool is_better(struct rank a, struct rank b)
@@ -147,15 +170,17 @@ static bool is_silent_since_failure(const struct node *node, const struct raft_p
 
 static raft_id choose_successor(const struct node *node, const struct yield *yield)
 {
-    struct raft_progress members[RAFT_MEMBERS_MAX], *best = NULL;
+    struct raft_progress members[RAFT_MEMBERS_MAX];
+    const struct raft_progress *best = NULL;
     uint64_t health[RAFT_MEMBERS_MAX];
     uint32_t n = raft_progress(node->raft, members);
     for (uint32_t i = 0; i < n; i++) {
         health[i] = is_silent_since_failure(node, &members[i]) ? HEALTH_DOWN
                                                                : health_of(node, members[i].id);
-        if (members[i].voter && health[i] != HEALTH_DOWN &&
-            is_eligible(node, yield, members[i].id) &&
-            (best == NULL || is_better(rank_of(node, &members[i]), rank_of(node, best))))
+        if (!members[i].voter || health[i] == HEALTH_DOWN ||
+            !is_eligible(node, yield, members[i].id))
+            continue;
+        if (best == NULL || is_better(rank_of(node, &members[i]), rank_of(node, best)))
             best = &members[i];
     }
     bool can_vote = raft_majority_bound(node->raft, health) < HEALTH_HUNG;
@@ -181,8 +206,7 @@ static uint64_t timeouts_since(const struct node *node, const struct backoff *ba
 
 static void note_attempt(const struct node *node, struct backoff *backoff)
 {
-    bool repeats =
-        backoff->timeouts > 0 && timeouts_since(node, backoff) < 2 * BACKOFF_MAX_TIMEOUTS;
+    bool repeats = backoff->timeouts > 0 && timeouts_since(node, backoff) < BACKOFF_RESET_TIMEOUTS;
     backoff->timeouts = repeats ? min_u64(2 * backoff->timeouts, BACKOFF_MAX_TIMEOUTS) : 1;
     backoff->since_ms = node_now(node);
 }
@@ -191,20 +215,23 @@ raft_id leadership_yield(struct node *node, struct yield yield)
 {
     struct leadership *l = node->leadership;
     struct backoff *backoff = &l->backoff[yield.reason];
-    if (node->role != RAFT_LEADER || raft_transfer_target(node->raft) != 0 ||
-        (yield.reason != YIELD_REQUESTED && timeouts_since(node, backoff) < backoff->timeouts))
+    if (node->role != RAFT_LEADER || raft_transfer_target(node->raft) != 0)
         return raft_transfer_target(node->raft);
+    bool is_too_soon = timeouts_since(node, backoff) < backoff->timeouts;
+    if (is_too_soon && yield.reason != YIELD_REQUESTED)
+        return 0;
     raft_id to = choose_successor(node, &yield);
     struct raft_event event = { .type = RAFT_TRANSFER, .transfer.to = to };
     if (to == 0 || core_step(node, &event, NULL) != RAFT_OK)
         return 0;
-    log_write(yield.reason <= YIELD_STOPPING ? LOG_LEVEL_INFO : LOG_LEVEL_WARN,
-              "handing over leadership", "reason=%s to=%016" PRIx64, REASONS[yield.reason].name,
-              to);
+    bool is_planned = yield.reason <= YIELD_STOPPING;
+    log_write(is_planned ? LOG_LEVEL_INFO : LOG_LEVEL_WARN, "handing over leadership",
+              "reason=%s to=%016" PRIx64, REASONS[yield.reason].name, to);
     if (yield.id != 0)
         probes_pin(node, to);
     probation_require_space(node, yield.free_bytes);
-    node->stats.degraded_handovers += yield.reason == YIELD_DEGRADED;
+    if (yield.reason == YIELD_DEGRADED)
+        node->stats.degraded_handovers++;
     note_attempt(node, backoff);
     l->last.to = to;
     l->last.term = node->term;

@@ -62,10 +62,10 @@ enum health health_of(const struct node *node, raft_id id)
         return HEALTH_DOWN;
     bool is_bypassed = node->fewer_copies_ms != 0 && progress.voter && !peer->witness &&
                        progress.match < node->commit;
-    bool keeps_up = (peer->health.term == node->term && peer->health.keeps_up &&
-                     !progress.snapshot && !is_bypassed) ||
-                    progress.match >= newest_for(node, peer);
-    keeps_up = keeps_up && !blocked_between(node, node->config.identity.id, id);
+    bool has_timely_rounds = peer->health.term == node->term && peer->health.keeps_up;
+    bool is_close_behind = has_timely_rounds && !progress.snapshot && !is_bypassed;
+    bool keeps_up = (is_close_behind || progress.match >= newest_for(node, peer)) &&
+                    !blocked_between(node, node->config.identity.id, id);
     return keeps_up || reported > HEALTH_BEHIND ? reported : HEALTH_BEHIND;
 }
 
@@ -78,15 +78,21 @@ uint64_t health_age_ms(const struct node *node, raft_id id)
 
 enum health health_of_majority(const struct node *node, const struct raft_members *members)
 {
-    uint32_t count[HEALTHS] = { 0 }, voters = 0, within = 0;
+    uint32_t count[HEALTHS] = { 0 };
+    uint32_t voters = 0;
     for (uint32_t i = 0; i < members->n; i++) {
-        voters += members->at[i].voter;
-        count[health_of(node, members->at[i].id)] += members->at[i].voter;
+        if (!members->at[i].voter)
+            continue;
+        voters++;
+        count[health_of(node, members->at[i].id)]++;
     }
-    enum health worst = HEALTH_OK;
-    while (worst < HEALTH_DOWN && (within += count[worst]) <= voters / 2)
-        worst++;
-    return worst;
+    uint32_t at_least_as_healthy = 0;
+    for (enum health health = HEALTH_OK; health < HEALTH_DOWN; health++) {
+        at_least_as_healthy += count[health];
+        if (at_least_as_healthy > voters / 2)
+            return health;
+    }
+    return HEALTH_DOWN;
 }
 
 static void update_record(struct node *node, struct peer *peer, uint64_t now_ms)
@@ -114,7 +120,9 @@ static void update_record(struct node *node, struct peer *peer, uint64_t now_ms)
 
 void health_run(struct node *node)
 {
-    for (uint32_t i = 0; i < node->n_peers && node->role == RAFT_LEADER; i++)
+    if (node->role != RAFT_LEADER)
+        return;
+    for (uint32_t i = 0; i < node->n_peers; i++)
         if (node->now_ms >= node->peers[i].health.check_ms)
             update_record(node, &node->peers[i], node->now_ms);
 }

@@ -46,7 +46,8 @@ static bool is_symptom(const struct node *node, uint64_t write_ms)
 void probation_on_write(struct node *node)
 {
     struct probation *p = node->probation;
-    uint64_t now_ms = node_now(node), write_ms = log_writer_latest_ms(node, now_ms);
+    uint64_t now_ms = node_now(node);
+    uint64_t write_ms = log_writer_latest_ms(node, now_ms);
     bool is_slow =
         latency_is_near_stall(node, write_ms) || (p->writes_due > 0 && is_symptom(node, write_ms));
     p->writes_due = is_slow ? RECOVERY_CHECKS : (uint32_t)excess(p->writes_due, 1);
@@ -57,18 +58,20 @@ void probation_run(struct node *node)
 {
     struct probation *p = node->probation;
     const struct peer *leader = peers_find(node, node->leader);
-    if (node->degraded >> DEGRADED_DISK & 1)
+    if (node->degraded & (1 << DEGRADED_DISK))
         p->writes_due = RECOVERY_CHECKS;
     if (p->free_bytes > 0 && space_last_sample(node)->report.free_bytes >= p->free_bytes)
         p->free_bytes = 0;
     bool is_preferred = leader != NULL && leader->report_valid_until_ms != 0 &&
                         leader->report.priority < node->config.leader_priority;
-    node->best_health = !is_preferred       ? HEALTH_OK
-                        : p->free_bytes > 0 ? HEALTH_FULL
-                        : p->writes_due > 0 ? HEALTH_SLOW
-                                            : HEALTH_OK;
-    if (node->best_health == HEALTH_SLOW && node->now_ms >= p->test_ms && node->n_log_writes == 0 &&
-        modes_can_begin_own_work(node)) {
+    if (is_preferred && p->free_bytes > 0)
+        node->best_health = HEALTH_FULL;
+    else if (is_preferred && p->writes_due > 0)
+        node->best_health = HEALTH_SLOW;
+    else
+        node->best_health = HEALTH_OK;
+    bool is_test_due = node->best_health == HEALTH_SLOW && node->now_ms >= p->test_ms;
+    if (is_test_due && node->n_log_writes == 0 && modes_can_begin_own_work(node)) {
         p->test_ms = UINT64_MAX;
         promise_save_again(node);
     }

@@ -29,12 +29,15 @@
 #include <stdlib.h>
 #include <string.h>
 
-static const char REPAIRS_ROW[] = "repairs", IN_PROGRESS[] = " and one in progress",
-                  REPLACING[] = " and a replacement in progress", AUTH_ROW[] = "auth",
-                  ENABLED[] = "enabled";
+static const char REPAIRS_ROW[] = "repairs";
+static const char IN_PROGRESS[] = " and one in progress";
+static const char REPLACING[] = " and a replacement in progress";
+static const char AUTH_ROW[] = "auth";
+static const char ENABLED[] = "enabled";
 
 struct repair {
-    bool in_progress, is_replacement;
+    bool in_progress;
+    bool is_replacement;
     bool ending; /* the row that says so is being written */
     uint64_t completed, completed_at_start;
     uint64_t saved_peers; /* the sum of peer_hash over the rows */
@@ -58,6 +61,17 @@ static void peer_key(char key[META_KEY_MAX], uint32_t i)
     snprintf(key, META_KEY_MAX, "peer.%u", i);
 }
 
+static void add_member(struct node *node, raft_id id, const char *raft_addr)
+{
+    struct peer *peer = peers_find(node, id);
+    if (peer == NULL)
+        peer = peers_add(node, id, raft_addr);
+    if (peer == NULL)
+        return;
+    peers_set_address(node, peer, raft_addr);
+    peer->member = true;
+}
+
 /* Returns their number.  Only a stateless node uses them. */
 static uint32_t load_peers(struct node *node)
 {
@@ -66,15 +80,14 @@ static uint32_t load_peers(struct node *node)
     for (; n < PEERS_MAX; n++) {
         peer_key(key, n);
         raft_id id = get_row(node, key, text) ? strtoull(text, &rest, 16) : 0;
-        if (id == 0 || id == node->config.identity.id || *rest++ != ' ' ||
-            !address_valid(slice_text(rest)))
+        if (id == 0 || id == node->config.identity.id || rest[0] != ' ')
             break;
-        node->repair->saved_peers += peer_hash(id, rest);
-        struct peer *peer = peers_find(node, id);
-        if (!node->modes.stateless || (peer == NULL && (peer = peers_add(node, id, rest)) == NULL))
-            continue;
-        peers_set_address(node, peer, rest);
-        peer->member = true;
+        const char *raft_addr = rest + 1;
+        if (!address_valid(slice_text(raft_addr)))
+            break;
+        node->repair->saved_peers += peer_hash(id, raft_addr);
+        if (node->modes.stateless)
+            add_member(node, id, raft_addr);
     }
     return n;
 }
@@ -93,8 +106,8 @@ static void save_peers(struct node *node, uint32_t n_members)
         if (!has_data(peer))
             continue;
         peer_key(job->meta[n].key, n);
-        snprintf(job->meta[n++].text, META_TEXT_MAX, "%016" PRIx64 " %s", peer->id,
-                 peer->raft_addr);
+        snprintf(job->meta[n].text, META_TEXT_MAX, "%016" PRIx64 " %s", peer->id, peer->raft_addr);
+        n++;
     }
     peer_key(job->meta[n].key, n);
     job->meta[n].text[0] = '\0';
@@ -110,8 +123,10 @@ void repair_tick(struct node *node)
         return;
     for (uint32_t i = 0; i < node->n_peers; i++) {
         const struct peer *peer = &node->peers[i];
-        hash += has_data(peer) ? peer_hash(peer->id, peer->raft_addr) : 0;
-        n += has_data(peer);
+        if (!has_data(peer))
+            continue;
+        hash += peer_hash(peer->id, peer->raft_addr);
+        n++;
     }
     if (hash != repair->saved_peers)
         save_peers(node, n);
@@ -126,10 +141,12 @@ void repair_tick(struct node *node)
 enum err repair_boot(struct node *node, char *message)
 {
     char text[META_TEXT_MAX];
-    struct repair *repair = node->repair = memory_new(sizeof *node->repair);
+    struct repair *repair = memory_new(sizeof *repair);
+    node->repair = repair;
     if (get_row(node, REPAIRS_ROW, text)) {
         char *suffix;
-        repair->completed = repair->completed_at_start = strtoull(text, &suffix, 10);
+        repair->completed = strtoull(text, &suffix, 10);
+        repair->completed_at_start = repair->completed;
         repair->in_progress = *suffix != '\0';
         repair->is_replacement = strcmp(suffix, REPLACING) == 0;
     }
@@ -181,7 +198,10 @@ void repair_run(struct node *node)
     if (!has_caught_up(node))
         return;
     node->repair->ending = true;
-    save_progress(node, node->repair->completed + !node->repair->is_replacement, "");
+    uint64_t completed = node->repair->completed;
+    if (!node->repair->is_replacement)
+        completed++;
+    save_progress(node, completed, "");
 }
 
 void repair_saved(struct node *node, const struct log_job *job)

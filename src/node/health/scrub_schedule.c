@@ -46,8 +46,9 @@ void scrub_run(struct node *node)
 {
     struct scrub *scrub = node->scrub;
     const struct space_sample *space = space_last_sample(node);
-    if (scrub->running && !scrub->ending &&
-        space->state.space.pinned_bytes > space->report.free_bytes + space->step_bytes) {
+    bool pins_too_much =
+        space->state.space.pinned_bytes > space->report.free_bytes + space->step_bytes;
+    if (scrub->running && !scrub->ending && pins_too_much) {
         scrub->ending = true;
         scrub->end_job = (struct snapshot_job){ .type = SNAPSHOT_END_SCRUB };
         node->snapshots->ops->submit(node->snapshots, &scrub->end_job);

@@ -69,7 +69,8 @@ static bool apply_one(void *arg, raft_index index, struct slice bytes)
     if (index > node->commit || node->work == 0)
         return false;
     uint64_t storable = space_limit_work(node, node->work, bytes.size);
-    uint64_t granted = flush_limit_work(node, storable), work = granted;
+    uint64_t granted = flush_limit_work(node, storable);
+    uint64_t work = granted;
     node->apply_waits = storable == 0;
     if (granted == 0)
         return false;
@@ -77,7 +78,8 @@ static bool apply_one(void *arg, raft_index index, struct slice bytes)
     struct record record = record_parse(index, bytes);
     struct command_result result = { 0 };
     enum err err = statemachine_apply_part(node->sm, &record, &work, &result, &done);
-    node->work = log_writer_should_yield(node, index) ? 0 : node->work - (granted - work);
+    uint64_t spent = granted - work;
+    node->work = log_writer_should_yield(node, index) ? 0 : node->work - spent;
     if (err == ERR_FOREIGN) /* it was checked before it was stored, and the next start checks it */
         panic(EXIT_STATUS_CORRUPT,
               "log entry %" PRIu64 " has %s; stopping and leaving the data untouched", index,
@@ -100,22 +102,23 @@ static bool apply_one(void *arg, raft_index index, struct slice bytes)
 bool apply_run(struct node *node, apply_fn *fn)
 {
     struct applying *applying = node->applying;
-    raft_index applied = statemachine_applied(node->sm), readable = statemachine_readable(node->sm);
+    raft_index applied = statemachine_applied(node->sm);
+    raft_index readable = statemachine_readable(node->sm);
     if (applied >= node->commit || !modes_can_apply(node))
         return false;
     if (!applying->is_behind && !statemachine_is_applying(node->sm))
         node->committed_us = node_now_us(node);
-    bool saved = !statemachine_unsaved(node->sm);
-    uint64_t share = node->work;
+    bool was_flushed = !statemachine_unsaved(node->sm);
+    uint64_t work_before = node->work;
     applying->fn = fn;
     log_writer_read(node, applied + 1, apply_one, node);
     applying->is_behind = node->work == 0;
     if (applying->is_behind)
         node_wake(node);
-    if (node->work == share)
+    if (node->work == work_before)
         return false;
     applying->applied_ms = node_now(node);
-    if (saved)
+    if (was_flushed)
         applying->unsaved_ms = applying->applied_ms;
     return statemachine_applied(node->sm) > applied || statemachine_readable(node->sm) > readable;
 }
@@ -164,12 +167,21 @@ static bool is_flush_small(const struct node *node)
 static uint64_t idle_deadline(const struct node *node)
 {
     const struct applying *applying = node->applying;
-    uint64_t interval_ms = node->config.flush_ms, burst_ms = (SMALL_FLUSH_BURST - 1) * interval_ms;
-    uint64_t idle_ms = applying->applied_ms + min_u64(interval_ms / IDLE_FLUSH_PART, IDLE_FLUSH_MS);
     if (statemachine_is_sweeping(node->sm))
         return UINT64_MAX;
-    return is_flush_small(node) ? max_u64(idle_ms + burst_ms, applying->refilled_ms) - burst_ms
-                                : idle_ms;
+    uint64_t interval_ms = node->config.flush_ms;
+    uint64_t idle_ms = applying->applied_ms + min_u64(interval_ms / IDLE_FLUSH_PART, IDLE_FLUSH_MS);
+    if (!is_flush_small(node))
+        return idle_ms;
+    uint64_t burst_ms = (SMALL_FLUSH_BURST - 1) * interval_ms;
+    uint64_t allowed_ms = excess(applying->refilled_ms, burst_ms);
+    return max_u64(idle_ms, allowed_ms);
+}
+
+static bool is_replay_too_long(const struct node *node)
+{
+    uint64_t entries = statemachine_applied(node->sm) - statemachine_durable(node->sm);
+    return entries >= REPLAY_ENTRIES_MAX || node->applying->replay_bytes >= REPLAY_BYTES_MAX;
 }
 
 uint64_t apply_deadline(const struct node *node)
@@ -179,11 +191,9 @@ uint64_t apply_deadline(const struct node *node)
         return UINT64_MAX; /* nothing to flush, or it waits for the log's writer, which wakes the
                               node */
     /* Without the first flush a node that joined does not know its cluster after a restart. */
-    bool first = statemachine_durable(node->sm) == 0;
-    if (first || node->modes.stopping || flush_is_due(node) || statemachine_urgent(node->sm) ||
-        is_flush_demanded(node) || space_wants_flush(node) ||
-        applying->replay_bytes >= REPLAY_BYTES_MAX ||
-        statemachine_applied(node->sm) - statemachine_durable(node->sm) >= REPLAY_ENTRIES_MAX)
+    bool is_first = statemachine_durable(node->sm) == 0;
+    if (is_first || node->modes.stopping || flush_is_due(node) || statemachine_urgent(node->sm) ||
+        is_flush_demanded(node) || space_wants_flush(node) || is_replay_too_long(node))
         return 0;
     return min_u64(idle_deadline(node), applying->unsaved_ms + node->config.flush_ms);
 }

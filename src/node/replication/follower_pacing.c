@@ -37,11 +37,11 @@ static bool keeps_up(const struct node *node, const struct raft_progress *progre
 }
 
 /* How many other voters a commit needs; UINT32_MAX: all. */
-static uint32_t needed(const struct node *node)
+static uint32_t followers_needed(const struct node *node)
 {
     const struct configuration *current = configs_current(node);
-    bool counts = configs_is_voter(node, node->config.identity.id);
-    return current->members.joint || !counts ? UINT32_MAX : configs_voters(current) / 2;
+    bool is_voter = configs_is_voter(node, node->config.identity.id);
+    return current->members.joint || !is_voter ? UINT32_MAX : configs_voters(current) / 2;
 }
 
 /* A follower's acknowledgement latency, or the age of its outstanding append if that is greater.
@@ -52,7 +52,7 @@ static uint64_t delay_us(struct node *node, const struct raft_progress *member)
     if (peer == NULL || peer->silent || !keeps_up(node, member))
         return UINT64_MAX;
     uint64_t waiting = peer->pace.timed != 0 ? node_now_us(node) - peer->pace.since_us : 0;
-    return waiting > peer->pace.ack_us ? waiting : peer->pace.ack_us;
+    return max_u64(waiting, peer->pace.ack_us);
 }
 
 /* The number of faster voters; ties go to the lower index. */
@@ -60,8 +60,11 @@ static uint32_t rank(const struct raft_progress *members, const uint64_t *delays
                      uint32_t i)
 {
     uint32_t quicker = 0;
-    for (uint32_t j = 0; j < n; j++)
-        quicker += members[j].voter && (delays[j] < delays[i] || (delays[j] == delays[i] && j < i));
+    for (uint32_t j = 0; j < n; j++) {
+        bool is_quicker = delays[j] < delays[i] || (delays[j] == delays[i] && j < i);
+        if (members[j].voter && is_quicker)
+            quicker++;
+    }
     return quicker;
 }
 
@@ -69,14 +72,16 @@ static void rank_followers(struct node *node)
 {
     struct raft_progress members[RAFT_MEMBERS_MAX];
     uint64_t delays[RAFT_MEMBERS_MAX];
-    uint32_t n = raft_progress(node->raft, members), most = needed(node);
+    uint32_t n = raft_progress(node->raft, members);
+    uint32_t needed = followers_needed(node);
     for (uint32_t i = 0; i < n; i++)
         delays[i] = delay_us(node, &members[i]);
     for (uint32_t i = 0; i < n; i++) {
         struct peer *peer = peers_find(node, members[i].id);
         if (peer == NULL)
             continue;
-        bool quick = most == UINT32_MAX || (members[i].voter && rank(members, delays, n, i) < most);
+        bool quick =
+            needed == UINT32_MAX || (members[i].voter && rank(members, delays, n, i) < needed);
         bool waits = !quick && delays[i] != UINT64_MAX;
         set_linger(node, peer, waits ? node->config.linger_ms : 0);
     }

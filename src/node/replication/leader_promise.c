@@ -51,11 +51,11 @@ void promise_save_again(struct node *node)
 void promise_expire(struct node *node, uint64_t now_ms)
 {
     uint32_t wanted = node->config.election_min_ms;
-    bool ended = now_ms >= node->promise->started_ms + node->promise->longest_ms;
-    if (node->promise->saving || wanted == node->promise->longest_ms ||
-        (wanted < node->promise->longest_ms && !ended))
-        return;
-    save(node, wanted);
+    bool old_promises_ended = now_ms >= node->promise->started_ms + node->promise->longest_ms;
+    bool must_grow = wanted > node->promise->longest_ms;
+    bool may_shrink = wanted < node->promise->longest_ms && old_promises_ended;
+    if (!node->promise->saving && (must_grow || may_shrink))
+        save(node, wanted);
 }
 
 void promise_saved(struct node *node, const struct log_job *job)

@@ -19,19 +19,22 @@
 #include <holdfast/statemachine.h>
 
 enum {
-    STEP_ENTRIES = 512,    /* dropped in one write of the log */
-    KEEP_PART = 4,         /* what is kept takes at most this fraction of the log's capacity */
-    FETCH_KEEPS = 4,       /* multiplies the bytes kept while a snapshot is being fetched */
+    STEP_ENTRIES = 512, /* dropped in one write of the log */
+    KEEP_PART = 4,      /* what is kept takes at most this fraction of the log's capacity */
+    FETCH_KEEPS = 4,    /* multiplies the bytes kept while a snapshot is being fetched */
+    SNAPSHOT_KEEPS = 2,
+    FOLLOWER_KEEPS = 2,
     GOAL_STEP_PART = 10,   /* the goal moves by a tenth of what is kept, */
     GOAL_STEP_MAX = 10000, /* at most by this many entries */
     ENTRIES_FOR_A_MEAN = 16,
+    ALIVE_TIMEOUTS = 10,
 };
 
 struct compaction {
-    raft_index goal;  /* entries up to here may be dropped */
-    raft_index base;  /* the log's base, as reported to the Raft core */
-    raft_index seen;  /* durable state for which the goal was last considered, */
-    uint64_t seen_ms; /* and the time of the space check that was used */
+    raft_index goal;            /* entries up to here may be dropped */
+    raft_index base;            /* the log's base, as reported to the Raft core */
+    raft_index checked_durable; /* durable state for which the goal was last considered, */
+    uint64_t checked_sample_ms; /* and the time of the space check that was used */
 };
 
 void compact_start(struct node *node, raft_index base)
@@ -49,13 +52,33 @@ static raft_index retain_for_followers(struct node *node, raft_index goal, raft_
     uint64_t now = node_now(node);
     for (uint32_t i = 0; i < n; i++) {
         const struct raft_progress *m = &members[i];
-        bool alive =
-            m->last_contact != 0 && now < m->last_contact + 10 * raft_network_timeout(node->raft);
-        if (m->id != node->config.identity.id && alive && !m->snapshot && !m->witness &&
-            m->match >= floor)
+        bool alive = m->last_contact != 0 &&
+                     now < m->last_contact + ALIVE_TIMEOUTS * raft_network_timeout(node->raft);
+        bool reads_log = m->id != node->config.identity.id && !m->snapshot && !m->witness;
+        if (alive && reads_log && m->match >= floor)
             goal = min_u64(goal, m->match);
     }
     return goal;
+}
+
+static uint64_t saturating_product(uint64_t value, uint64_t factor)
+{
+    return value < UINT64_MAX / factor ? value * factor : UINT64_MAX;
+}
+
+/* Keep. */
+static raft_index retain_for_snapshots(struct node *node, raft_index goal, uint64_t keep_bytes,
+                                       uint64_t entry_bytes)
+{
+    uint64_t snapshot_bytes;
+    raft_index oldest = sender_oldest_index(node, &snapshot_bytes);
+    if (oldest >= goal)
+        return goal;
+    uint64_t limit_bytes =
+        max_u64(saturating_product(keep_bytes, FETCH_KEEPS), SNAPSHOT_KEEPS * snapshot_bytes);
+    uint64_t entries = statemachine_durable(node->sm) - oldest;
+    bool is_within_limit = entry_bytes == 0 || entries <= limit_bytes / entry_bytes;
+    return is_within_limit ? oldest : goal;
 }
 
 static void move_goal(struct node *node)
@@ -63,32 +86,26 @@ static void move_goal(struct node *node)
     struct compaction *c = node->compaction;
     const struct space_sample *sample = space_last_sample(node);
     raft_index durable = statemachine_durable(node->sm);
-    if (durable == c->seen && sample->at_ms == c->seen_ms) /* else followers have moved on, too */
+    if (durable == c->checked_durable &&
+        sample->at_ms == c->checked_sample_ms) /* else followers have moved on, too */
         return;
-    c->seen = durable;
-    c->seen_ms = sample->at_ms;
+    c->checked_durable = durable;
+    c->checked_sample_ms = sample->at_ms;
 
     uint64_t entries = raft_last_index(node->raft) - c->base;
     uint64_t entry_bytes = entries < ENTRIES_FOR_A_MEAN ? 0 : sample->log.used_bytes / entries;
     uint64_t capacity = sample->log.used_bytes + sample->log_free_bytes;
     uint64_t keep_bytes = min_u64(node->config.log_keep_bytes, capacity / KEEP_PART);
-    uint64_t keep = node->config.log_keep, step = 1;
+    uint64_t keep = node->config.log_keep;
+    uint64_t step = 1;
     raft_index goal = durable;
     if (!sample->is_log_short) {
         if (entry_bytes > 0)
             keep = min_u64(keep, keep_bytes / entry_bytes);
         step = min_u64(keep / GOAL_STEP_PART + 1, GOAL_STEP_MAX);
-        goal = retain_for_followers(node, excess(durable, keep),
-                                    keep < UINT64_MAX / 2 ? excess(durable, 2 * keep) : 0);
-        /* Keep the entries after a snapshot in transfer, or it would be stale on arrival.  The
-         * bound grows with the snapshot, so that a large transfer can finish (B54). */
-        uint64_t size;
-        raft_index oldest = sender_oldest_index(node, &size);
-        uint64_t bytes =
-            keep_bytes < UINT64_MAX / FETCH_KEEPS ? FETCH_KEEPS * keep_bytes : UINT64_MAX;
-        bytes = bytes < 2 * size ? 2 * size : bytes;
-        if (oldest < goal && (entry_bytes == 0 || durable - oldest <= bytes / entry_bytes))
-            goal = oldest;
+        raft_index floor = excess(durable, saturating_product(keep, FOLLOWER_KEEPS));
+        goal = retain_for_followers(node, excess(durable, keep), floor);
+        goal = retain_for_snapshots(node, goal, keep_bytes, entry_bytes);
     }
     if (goal >= c->goal + step)
         c->goal = goal;
@@ -121,9 +138,9 @@ void compact_run(struct node *node)
     if (c->base >= c->goal || log_writer_is_dropping(node))
         return;
     raft_index last = min_u64(c->goal, c->base + STEP_ENTRIES);
-    raft_index known = raft_first_index(node->raft) - 1; /* it may have forgotten old terms */
-    if (last < known && known <= c->goal)
-        last = known;
+    raft_index core_base = raft_first_index(node->raft) - 1; /* it may have forgotten old terms */
+    if (last < core_base && core_base <= c->goal)
+        last = core_base;
     raft_term term = raft_term_at(node->raft, last);
     struct raft_event event = { .type = RAFT_COMPACTED, .compacted.last = last };
     if (term == 0)

@@ -40,13 +40,14 @@ struct log_writer {
         raft_index first, last; /* first 0: no entries */
         uint64_t since_ms;
     } writes[LOG_WRITES_MAX];
-    uint32_t head;   /* the oldest; there are node->n_log_writes */
-    raft_index drop; /* not 0: the next write drops the entries up to here */
+    uint32_t head;         /* the oldest; there are node->n_log_writes */
+    raft_index drop_index; /* not 0: the next write drops the entries up to here */
     raft_term drop_term;
-    bool dropping;                 /* such a write is under way */
-    uint64_t write_us, written_ms; /* how long writes of entries take, smoothed; when the last
-                                    * ended */
-    uint64_t latest_ms;            /* duration of the last write of any kind */
+    bool is_drop_in_flight; /* such a write is under way */
+    uint64_t write_us;
+    uint64_t written_ms; /* how long writes of entries take, smoothed; when the last
+                          * ended */
+    uint64_t latest_ms;  /* duration of the last write of any kind */
 };
 
 /* ---- the tail */
@@ -96,8 +97,10 @@ static void tail_truncate(struct tail *tail, raft_index first)
 static void tail_trim(struct tail *tail, raft_index durable)
 {
     while (tail->n > 0 && tail->first <= durable &&
-           (tail->bytes > memory_budget(TAIL_BYTES_MAX) || tail->n > TAIL_ENTRIES_MAX))
-        release(tail, tail->first++);
+           (tail->bytes > memory_budget(TAIL_BYTES_MAX) || tail->n > TAIL_ENTRIES_MAX)) {
+        release(tail, tail->first);
+        tail->first++;
+    }
 }
 
 /* ---- start and stop */
@@ -122,20 +125,21 @@ void log_writer_stop(struct node *node)
 static void attach_drop(struct log_writer *w, struct log_job *job)
 {
     if (job->base != 0) /* an installed snapshot's, which covers more */
-        w->drop = 0;
-    if (w->drop == 0 || w->dropping)
+        w->drop_index = 0;
+    if (w->drop_index == 0 || w->is_drop_in_flight)
         return;
-    job->base = w->drop;
+    job->base = w->drop_index;
     job->base_term = w->drop_term;
-    w->drop = 0;
-    w->dropping = true;
+    w->drop_index = 0;
+    w->is_drop_in_flight = true;
 }
 
 void log_writer_accept(struct node *node, struct log_job *job)
 {
     struct log_writer *w = node->log_writer;
     ASSERT(node->n_log_writes < LOG_WRITES_MAX);
-    struct unfinished *write = &w->writes[(w->head + node->n_log_writes++) % LOG_WRITES_MAX];
+    struct unfinished *write = &w->writes[(w->head + node->n_log_writes) % LOG_WRITES_MAX];
+    node->n_log_writes++;
     *write = (struct unfinished){ .ticket = job->ticket,
                                   .first = job->first,
                                   .since_ms = node_now(node) };
@@ -195,7 +199,7 @@ void log_writer_done(struct node *node, const struct log_job *job)
         w->write_us = moving_average(w->write_us, took_us);
     }
     if (job->base != 0 && job->n_meta == 0) { /* else it was an installed snapshot's */
-        w->dropping = false;
+        w->is_drop_in_flight = false;
         node->stats.compactions++;
         node_wake(node);
     }
@@ -225,23 +229,23 @@ uint64_t log_writer_latest_ms(const struct node *node, uint64_t now_ms)
     return max_u64(node->log_writer->latest_ms, log_writer_oldest(node, now_ms).age_ms);
 }
 
-/* ---- dropping the oldest entries */
+/* ---- is_drop_in_flight the oldest entries */
 
 void log_writer_drop(struct node *node, raft_index base, raft_term base_term)
 {
-    node->log_writer->drop = base;
+    node->log_writer->drop_index = base;
     node->log_writer->drop_term = base_term;
 }
 
 bool log_writer_is_dropping(const struct node *node)
 {
-    return node->log_writer->drop != 0;
+    return node->log_writer->drop_index != 0;
 }
 
 void log_writer_flush(struct node *node)
 {
     struct log_writer *w = node->log_writer;
-    if (w->drop == 0 || w->dropping || node->n_log_writes > 0)
+    if (w->drop_index == 0 || w->is_drop_in_flight || node->n_log_writes > 0)
         return;
     struct log_job *job = log_job_new(0, 0);
     attach_drop(w, job);
@@ -251,7 +255,7 @@ void log_writer_flush(struct node *node)
 /* ---- reading */
 
 /* Wraps the callback to stop reading the store once the tail holds the rest. */
-struct from_log {
+struct store_reader {
     const struct tail *tail;
     raft_index next;
     bool stopped;
@@ -261,7 +265,7 @@ struct from_log {
 
 static bool on_stored_record(void *arg, raft_index index, struct slice record)
 {
-    struct from_log *from = arg;
+    struct store_reader *from = arg;
     ASSERT(index == from->next);
     if (!from->fn(from->arg, index, record)) {
         from->stopped = true;
@@ -275,7 +279,7 @@ void log_writer_read(struct node *node, raft_index first, log_read_fn *fn, void 
 {
     const struct tail *tail = &node->log_writer->tail;
     if (first < tail->first) {
-        struct from_log from = { tail, first, false, fn, arg };
+        struct store_reader from = { tail, first, false, fn, arg };
         enum err err = node->log->ops->read(node->log, first, on_stored_record, &from);
         if (err != OK)
             panic(err == ERR_IO ? EXIT_STATUS_IO : EXIT_STATUS_CORRUPT,

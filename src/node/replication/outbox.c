@@ -44,7 +44,8 @@ struct append {
     struct node *node;
     struct frame frame; /* the one being filled; msg.append.n counts its records */
     uint32_t left;      /* entries still asked for */
-    size_t frame_bytes, bytes;
+    size_t frame_bytes;
+    size_t bytes;
 };
 
 static void append_flush(struct append *append)
@@ -234,6 +235,7 @@ bool outbox_take_loopback(struct node *node, struct raft_msg *msg)
     if (box->n_own == 0)
         return false;
     *msg = box->own[0];
-    memmove(box->own, box->own + 1, --box->n_own * sizeof *box->own);
+    box->n_own--;
+    memmove(box->own, box->own + 1, box->n_own * sizeof *box->own);
     return true;
 }

@@ -27,7 +27,8 @@ struct core {
     raft_term led_term; /* the last one for which report_silent_peers has run */
     struct stamp {
         raft_term term; /* of the leadership that it is for */
-        uint64_t offset_ms, adjusted_ms;
+        uint64_t offset_ms;
+        uint64_t adjusted_ms;
     } stamp;
 };
 
@@ -47,7 +48,8 @@ void core_start(struct node *node, const struct raft_config *config, struct raft
     node->core = memory_new(sizeof *node->core);
     node->raft = memory_new(raft_size());
     raft_init(node->raft, config, boot, node_now(node));
-    node->term = node->boot_term = boot->term;
+    node->term = boot->term;
+    node->boot_term = boot->term;
     node->commit = boot->commit;
 }
 
@@ -66,9 +68,13 @@ static uint64_t offset_at(const struct node *node, uint64_t now_ms)
     uint64_t offset = node->host.wall_ms(node->host.arg) - now_ms;
     if (stamp->term != node->term)
         return offset;
-    int64_t off = (int64_t)(offset - stamp->offset_ms);
-    int64_t most = (int64_t)((now_ms - stamp->adjusted_ms) / SLEW_DIVISOR);
-    return stamp->offset_ms + (uint64_t)(off > most ? most : off < -most ? -most : off);
+    int64_t correction = (int64_t)(offset - stamp->offset_ms);
+    int64_t limit = (int64_t)((now_ms - stamp->adjusted_ms) / SLEW_DIVISOR);
+    if (correction > limit)
+        correction = limit;
+    else if (correction < -limit)
+        correction = -limit;
+    return stamp->offset_ms + (uint64_t)correction;
 }
 
 uint64_t core_timestamp(const struct node *node)
@@ -80,7 +86,8 @@ uint64_t core_timestamp(const struct node *node)
 static uint64_t timestamp_take(struct node *node)
 {
     struct stamp *stamp = &node->core->stamp;
-    uint64_t now_ms = node_now(node), offset = offset_at(node, now_ms);
+    uint64_t now_ms = node_now(node);
+    uint64_t offset = offset_at(node, now_ms);
     if (stamp->term != node->term || now_ms - stamp->adjusted_ms >= ADJUST_MS)
         *stamp = (struct stamp){ node->term, offset, now_ms };
     return now_ms + offset;
@@ -186,11 +193,16 @@ static void add_base(struct node *node, struct log_job *job, const struct source
 static struct log_job *prepare_write(struct node *node, const struct source *source)
 {
     const struct raft_update *u = &node->core->update;
-    bool entries = u->what & RAFT_SAVE_ENTRIES, base = u->what & RAFT_SAVE_BASE;
+    bool entries = u->what & RAFT_SAVE_ENTRIES;
+    bool base = u->what & RAFT_SAVE_BASE;
     ASSERT(!entries || !base);
     if (u->ticket == 0)
         return NULL;
-    uint32_t n_meta = base ? 1 + TERM_ROWS_MAX : (u->what & RAFT_SAVE_MARK) != 0;
+    uint32_t n_meta = 0;
+    if (base)
+        n_meta = 1 + TERM_ROWS_MAX;
+    else if (u->what & RAFT_SAVE_MARK)
+        n_meta = 1;
     struct log_job *job = log_job_new(entries ? u->save.n : 0, n_meta);
     job->ticket = u->ticket;
     job->save_vote = u->what & RAFT_SAVE_VOTE;
@@ -216,7 +228,8 @@ static void send_messages(struct node *node, bool urgent)
     for (uint32_t i = 0; i < u->n_msgs; i++) {
         const struct raft_msg *msg = &u->msgs[i];
         bool entries = msg->type == RAFT_APPEND && msg->append.n > 0;
-        if ((entries && pacing_is_immediate(node, msg->to)) != urgent)
+        bool is_urgent = entries && pacing_is_immediate(node, msg->to);
+        if (is_urgent != urgent)
             continue;
         any = true;
         outbox_send(node, msg);
@@ -239,9 +252,12 @@ static void log_role(struct node *node, enum raft_role role_before, raft_id lead
         node->stats.elections_started++;
         log_info("starting an election", "term=%" PRIu64, node->term);
     }
-    node->stats.leader_changes += node->leader != leader_before;
-    node->stats.leaders_seen += node->leader != leader_before && node->leader != 0;
-    if (node->leader == 0 && leader_before != 0)
+    if (node->leader == leader_before)
+        return;
+    node->stats.leader_changes++;
+    if (node->leader != 0)
+        node->stats.leaders_seen++;
+    else
         log_info("lost the leader", "term=%" PRIu64, node->term);
 }
 

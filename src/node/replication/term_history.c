@@ -34,8 +34,10 @@ struct term_history {
 
 static void add(struct term_history *h, struct term_start start)
 {
-    if (h->n == TERMS_MAX)
-        memmove(h->at, h->at + 1, --h->n * sizeof *h->at);
+    if (h->n == TERMS_MAX) {
+        h->n--;
+        memmove(h->at, h->at + 1, h->n * sizeof *h->at);
+    }
     h->at[h->n++] = start;
     h->is_dirty = true;
 }
@@ -60,14 +62,20 @@ static void end_at(struct term_history *h, struct raft_position end)
 static struct term_history parse(const char *text, struct raft_position end)
 {
     struct term_history h = { 0 };
-    struct term_start start;
-    int size;
-    while (sscanf(text, "%" SCNu64 " %" SCNu64 " %" SCNx16 "%n", &start.term, &start.first,
-                  &start.checksum, &size) == 3 &&
-           start.term > last_term(&h) && start.first > h.last && start.first <= end.index) {
+    for (;;) {
+        struct term_start start;
+        int size;
+        if (sscanf(text, "%" SCNu64 " %" SCNu64 " %" SCNx16 "%n", &start.term, &start.first,
+                   &start.checksum, &size) != 3)
+            break;
+        bool is_in_order = start.term > last_term(&h) && start.first > h.last;
+        if (!is_in_order || start.first > end.index)
+            break;
         add(&h, start);
         h.last = start.first;
-        text += size + (text[size] == ',');
+        text += size;
+        if (*text == ',')
+            text++;
     }
     h.is_dirty = false;
     end_at(&h, end);
@@ -86,9 +94,12 @@ static void format(const struct term_history *h, char out[TERM_TEXT_MAX])
 {
     uint32_t oldest = h->n;
     size_t size = 0;
-    while (oldest > 0 && (size += format_term(&h->at[oldest - 1], ", ", NULL, 0)) < TERM_TEXT_MAX)
-        oldest--;
-    out[size = 0] = '\0';
+    for (size_t needed = 0; oldest > 0; oldest--) {
+        needed += format_term(&h->at[oldest - 1], ", ", NULL, 0);
+        if (needed >= TERM_TEXT_MAX)
+            break;
+    }
+    out[0] = '\0';
     for (uint32_t i = oldest; i < h->n; i++)
         size += format_term(&h->at[i], i > oldest ? ", " : "", out + size, TERM_TEXT_MAX - size);
 }
@@ -151,7 +162,10 @@ static void extend(struct node *node, struct term_history *h, raft_index last)
     while (h->last < last) {
         if (raft_term_at(node->raft, last) == last_term(h)) {
             h->last = last;
-        } else if (raft_term_at(node->raft, ++h->last) != last_term(h)) {
+            break;
+        }
+        h->last++;
+        if (raft_term_at(node->raft, h->last) != last_term(h)) {
             struct term_start start = { raft_term_at(node->raft, h->last), h->last, 0 };
             log_writer_read(node, start.first, take_checksum, &start);
             add(h, start);
@@ -187,8 +201,9 @@ uint32_t term_history_adopt(struct node *node, const char *text, const struct lo
 
 static bool is_same_term(struct term_start a, struct term_start b)
 {
-    return a.term == b.term &&
-           (a.checksum == 0 || b.checksum == 0 || (a.first == b.first && a.checksum == b.checksum));
+    bool is_start_unknown = a.checksum == 0 || b.checksum == 0;
+    bool is_same_start = a.first == b.first && a.checksum == b.checksum;
+    return a.term == b.term && (is_start_unknown || is_same_start);
 }
 
 static raft_index term_end(const struct term_history *h, uint32_t i)
