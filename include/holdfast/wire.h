@@ -390,11 +390,13 @@ struct command {
     uint32_t n;                   /* program: its operations, */
     struct kv_op *ops;            /* in the caller's array */
     struct member_info member;    /* announce */
-    uint64_t revision;            /* compact; jump: the least one to jump to, or 0 */
+    uint64_t revision;            /* compact */
+    uint64_t min_revision;        /* jump: the least one to jump to, or 0 */
+    raft_index granted_up_to;     /* lease time */
     uint64_t elapsed_ms;          /* lease time */
     uint64_t charge_limit, quota; /* limits */
     struct import_step import;
-    struct lease_info lease;        /* set lease; end, keep, renew: the id; lease time: `granted` */
+    struct lease_info lease;        /* set lease; end, keep, renew: the id */
     bool readonly;                  /* keep lease: does not renew it */
     bool if_unused;                 /* end lease: only if no key is bound to it */
     struct idempotency idempotency; /* zeros: it has no idempotency key */
@@ -413,29 +415,63 @@ bool command_is_readonly(struct slice command);
 
 /* ---- results of applying a command */
 
-/* Fields that its type does not use are zero. */
+/* The result of one operation.  Fields that the type does not use are zero.
+ *
+ * The results of a lease grant and of a keepalive have the type KV_SET, and are encoded like the
+ * result of a set.  Their numbers therefore share the storage of a set's numbers. */
 struct kv_result {
     enum kv_op_type type;
-    bool holds;                /* guard */
-    bool created;              /* set, add: the key was not there before */
-    bool more;                 /* get: the range has keys beyond these items */
-    bool deferred;             /* get: there are no items; the requester reads them at `view` */
-    bool exact;                /* import: the copy equals the source at this revision */
-    uint64_t digest, contents; /* import: see import_digest; the number of keys and leases */
-    uint64_t revision, create_revision, version; /* set, add, touch: the key's, afterwards.  Revert:
-                                                  * `revision` is its `as_of` */
-    uint64_t deleted;                            /* delete, revert: how many keys */
-    uint64_t put, skipped;                       /* revert: the same */
-    uint64_t put_bytes;      /* revert: of the keys and values put, with KEY_OVERHEAD.
-                              * Set: of the value that it kept */
-    uint64_t lease;          /* touch: the key's.  Not encoded */
-    struct kv_position view; /* get, if deferred */
-    struct slice value;      /* add: the sum.  Get: its items, for kv_items_next; none if the key
-                              * is absent.  Revert: the first keys of each enum revert_action,
-                              * which is their `version`.  Append: the new key.  Pop: the new
-                              * claim, if any, and the item.  New keys come without values.  At
-                              * most BATCH_RESULT_MAX bytes in all results */
+    bool holds;    /* True if the comparison of a KV_GUARD held. */
+    bool created;  /* True if a KV_SET or KV_ADD created its key, lease, role or token. */
+    bool more;     /* True if a KV_GET reached its limit, and the range has further keys. */
+    bool deferred; /* True if a KV_GET returns no items, so the requester reads them at `view`. */
+    bool exact;    /* True if the imported keys now equal those of the source cluster. */
+
+    /* After a KV_SET, KV_ADD or KV_TOUCH, `revision`, `create_revision` and `version` are those of
+     * the key. */
+    union {
+        uint64_t revision;
+        /* A COMMAND_SET_LEASE returns the id of the granted lease.  For a retry, that is the id of
+         * the first attempt, and not the id in the command. */
+        uint64_t lease_id;
+        uint64_t remaining_ms; /* A COMMAND_KEEP_LEASE returns the time until the lease expires. */
+    };
+    uint64_t create_revision;
+    union {
+        uint64_t version;
+        uint64_t ttl_ms; /* A COMMAND_KEEP_LEASE returns the full time to live of the lease. */
+    };
+
+    uint64_t reverted_to; /* A KV_REVERT returns the revision whose values it has restored. */
+    /* A KV_REVERT counts the keys that it has put, deleted and skipped.  A KV_DELETE uses only
+     * `deleted`. */
+    uint64_t put, deleted, skipped;
+    /* How many bytes the operation has copied from stored data, which the size of the request does
+     * not show.  For a KV_REVERT, these are the keys and values that it has put, plus KEY_OVERHEAD
+     * for each key.  For a KV_SET with `keep_value`, this is the size of the value. */
+    uint64_t copied_bytes;
+
+    /* A step of an import returns the sum of import_digest over all keys that the cluster now has,
+     * and the number of its keys and leases together. */
+    uint64_t digest, n_keys_and_leases;
+    /* A KV_TOUCH notes here which lease the state machine must restart.  This is not encoded. */
+    uint64_t touched_lease;
+    /* If `deferred` is set, the requester must read the state as of this point in the history. */
+    struct kv_position view;
+    /* The bytes that the operation returns, at most BATCH_RESULT_MAX in all results together:
+     *
+     *     KV_ADD     the sum, as decimal text
+     *     KV_GET     the items that were found, for kv_items_next
+     *     KV_APPEND  one item, with the new key but without its value
+     *     KV_POP     the new claim key without its value, if there is one; then the item taken
+     *     KV_REVERT  the first keys of each enum revert_action, for revert_next_key */
+    struct slice value;
 };
+
+/* Adds a key, and what the revert does with it, to the list that a KV_REVERT returns. */
+void revert_add_key(struct kv_page *keys, struct slice key, enum revert_action action);
+/* Removes the first key from such a list.  Returns false if the list is empty. */
+bool revert_next_key(struct slice *keys, struct slice *key, enum revert_action *action);
 
 struct command_result {
     enum err err;          /* OK, ERR_CONDITION_FAILED, ERR_TOO_LARGE, ERR_BAD_REQUEST,
@@ -454,14 +490,10 @@ struct command_result {
                                * key */
     uint32_t failed_op;       /* not OK: index of the failed operation in command.ops */
     uint64_t failed_revision; /* condition failed: the key's current revision; 0: absent */
-    uint32_t n;               /* OK: one for each operation of a program, skipped or not.  A command
-                               * that sets (deletes) a role or a token has one result, of type
-                               * KV_SET (KV_DELETE).  COMMAND_KEEP_LEASE: one KV_SET, whose
-                               * `version` is the time to live, and `revision` the remaining time,
-                               * in ms.  COMMAND_SET_LEASE: one KV_SET, whose `revision` is the id.
-                               * COMMAND_END_LEASE: one KV_DELETE.  COMMAND_IMPORT: one KV_SET,
-                               * `created` if the copy is exact, whose `revision` is its digest,
-                               * and `version` its number of keys and leases */
+    /* A program that succeeds has one result for each operation, also for skipped ones.  Setting a
+     * role, a token or a lease returns one KV_SET, and so does a keepalive.  Deleting a role, a
+     * token or a lease returns one KV_DELETE.  A step of an import returns one KV_IMPORT. */
+    uint32_t n;
     struct kv_result *results;
 };
 
@@ -514,7 +546,7 @@ enum frame_type {
     FRAME_CHANGE_REPLY = 14,
     FRAME_DIGEST_REPLY = 15,
     FRAME_ACKNOWLEDGED = 16, /* a member's receipt for what it has acknowledged; a leader returns
-                              * it.  `request` is the proof */
+                              * it. */
     FRAME_REPORT = 17,       /* a member's periodic status report: free space and measurements */
     FRAME_REPORT_REPLY = 18, /* unless `request` is 0; measures the round trip and the clock */
 };
@@ -645,14 +677,17 @@ struct member_report {
     bool has_lasting_leader; /* the sender has had a leader for longer than an election takes */
     bool witness; /* the sender is one, with this mark and this checksum of its roster: */
     struct raft_position mark;
-    uint64_t roster;
+    uint64_t roster_checksum;
 };
 
 enum { FORWARD_TRACE_SIZE = 24 }; /* a trace id and a span id */
 
 struct frame {
     enum frame_type type;
-    uint64_t request; /* except FRAME_RAFT: echoed in the reply */
+    union {
+        uint64_t request; /* except FRAME_RAFT: echoed in the reply */
+        uint64_t proof;   /* FRAME_ACKNOWLEDGED */
+    };
     union {
         struct { /* append: records[i] is for entry prev + 1 + i, already checked */
             struct raft_msg msg;

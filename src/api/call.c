@@ -168,7 +168,7 @@ static void copying_end(struct call *call, uint64_t now_ms)
     bool has_copied = result != NULL && result->err == OK && !result->replayed;
     uint64_t bytes = 0;
     for (uint32_t i = 0; has_copied && i < result->n; i++)
-        bytes += result->results[i].put_bytes;
+        bytes += result->results[i].copied_bytes;
     admission_charge(api->config.admission, call->client_key, bytes, now_ms);
     TAILQ_REMOVE(&api->copying.calls, call, copying.link);
     struct call *next = first_of_client(api, call->client_key);

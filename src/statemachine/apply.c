@@ -80,7 +80,7 @@ static enum err dispatch(struct statemachine *sm, const struct record *entry,
         result->err = mvcc_compact(&sm->mvcc, command->revision);
         return is_store_error(result->err) ? result->err : OK;
     case COMMAND_JUMP:
-        jump_apply(sm, command->revision, entry->time_ms);
+        jump_apply(sm, command->min_revision, entry->time_ms);
         return OK;
     case COMMAND_IMPORT:
         return import_apply(sm, &command->import, entry->time_ms, work, result);

@@ -243,7 +243,7 @@ enum err import_apply(struct statemachine *sm, const struct import_step *step, u
     result->results[0] = (struct kv_result){ .type = KV_IMPORT,
                                              .exact = sm->import.is_exact,
                                              .digest = sm->import.digest,
-                                             .contents = count_contents(sm) };
+                                             .n_keys_and_leases = count_contents(sm) };
     result->n = 1;
     return err;
 }

@@ -58,7 +58,7 @@ static struct blob *encode_auth(const struct command *command)
     case COMMAND_LIMITS:
         return command_encode_limits(command->charge_limit, command->quota);
     case COMMAND_JUMP:
-        return command_encode_jump(command->revision);
+        return command_encode_jump(command->min_revision);
     case COMMAND_END_LEASE:
         return command->if_unused ? command_encode_end_unused_lease(command->lease.id)
                                   : command_encode_expiry(&command->lease);
@@ -67,7 +67,7 @@ static struct blob *encode_auth(const struct command *command)
     case COMMAND_RENEW_LEASE:
         return command_encode_renew_lease(command->lease.id);
     case COMMAND_LEASE_TIME:
-        return command_encode_lease_time(command->elapsed_ms, command->lease.granted);
+        return command_encode_lease_time(command->elapsed_ms, command->granted_up_to);
     default:
         FUZZ_MUST(command->type == COMMAND_TIME && command->as == 0);
         return command_encode_time();

@@ -105,9 +105,10 @@ static void check_operation(const struct model *model, const struct kv_op *op,
     EXPECT_EQ(got->create_revision, wanted.create_revision);
     EXPECT_EQ(got->version, wanted.version);
     EXPECT_EQ(got->deleted, wanted.deleted);
+    EXPECT_EQ(got->reverted_to, wanted.reverted_to);
     EXPECT_EQ(got->put, wanted.put);
     EXPECT_EQ(got->skipped, wanted.skipped);
-    EXPECT_EQ(got->put_bytes, wanted.put_bytes);
+    EXPECT_EQ(got->copied_bytes, wanted.copied_bytes);
     EXPECT_EQ(got->view.revision, wanted.view.revision);
     EXPECT_EQ(got->view.sub, wanted.view.sub);
     if (got->type == KV_GET)

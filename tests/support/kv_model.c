@@ -310,7 +310,7 @@ static enum err run_set(struct run *run, const struct kv_op *op, const struct kv
     enum err err = prepare_lease(run, op);
     if (err != OK)
         return err;
-    result->put_bytes = op->keep_value ? old->value.size : 0;
+    result->copied_bytes = op->keep_value ? old->value.size : 0;
     put(run, op->key, op->keep_value ? old->value : op->value,
         op->keep_lease && old != NULL ? old->lease : op->lease, result);
     return OK;
@@ -525,7 +525,7 @@ static enum err revert_key(struct run *run, const struct kv_op *op, size_t i,
     if (++*counts[action] <= REVERT_LISTED_MAX && listed->size < REVERT_LISTED_BYTES)
         kv_page_add(listed, &(struct kv_item){ .key = key, .version = action });
     if (action == REVERT_PUT)
-        result->put_bytes += KEY_OVERHEAD + key.size + then->value.size;
+        result->copied_bytes += KEY_OVERHEAD + key.size + then->value.size;
     if (op->dry_run || action == REVERT_SKIP)
         return OK;
     change(run, key, then != NULL ? &then->value : NULL, 0);
@@ -540,7 +540,7 @@ static enum err run_revert(struct run *run, const struct kv_op *op, struct kv_re
         return ERR_OUT_OF_RANGE;
     if (op->as_of < run->compacted || (op->revision != 0 && op->revision < run->compacted))
         return ERR_COMPACTED;
-    result->revision = op->as_of;
+    result->reverted_to = op->as_of;
     for (size_t i = 0; err == OK && i < run->model->n_keys; i++)
         if (in_scope(op, blob_slice(run->model->keys[i].key)))
             err = revert_key(run, op, i, result, &listed);

@@ -292,7 +292,7 @@ START_TEST(results_stay_valid_after_later_requests_and_node_shutdown)
     client_wait(&put);
     cluster_free(cluster);
 
-    ck_assert_uint_eq(ops[0].write.result->results[0].revision, LEASE);
+    ck_assert_uint_eq(ops[0].write.result->results[0].lease_id, LEASE);
     struct slice items = ops[1].write.result->results[1].value;
     struct kv_item item;
     ck_assert(kv_items_next(&items, &item) && slice_equal(item.value, slice_text("first")));

@@ -148,7 +148,7 @@ static void on_granted(struct call *call)
         call_fail_op(call);
         return;
     }
-    uint64_t id = call->op.write.result->results[0].revision;
+    uint64_t id = call->op.write.result->results[0].lease_id;
     if (call->replayed)
         call_keepalive(call, id, on_renewed);
     else

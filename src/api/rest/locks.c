@@ -209,7 +209,7 @@ static void on_lease_granted(struct call *call)
     struct lock_waiter *waiter = call->ctx;
     if (call_op_failed(call))
         return;
-    waiter->lease = call->op.write.result->results[0].revision;
+    waiter->lease = call->op.write.result->results[0].lease_id;
     if (call->replayed)
         call_keepalive(call, waiter->lease, enqueue);
     else

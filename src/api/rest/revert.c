@@ -26,23 +26,23 @@ static void clear_reverting(void *ctx)
 
 /* ---- The response */
 
-static const char *action_name(uint64_t action)
+static const char *action_name(enum revert_action action)
 {
     if (action == REVERT_PUT)
         return "put";
     return action == REVERT_DELETE ? "delete" : "skip";
 }
 
-/* Writes the sample of affected keys in a revert's result.  Each item carries its enum
- * revert_action in the field `version`. */
+/* Writes the sample of affected keys in a revert's result. */
 static void write_keys(struct json *out, struct slice items)
 {
-    struct kv_item item;
+    struct slice key;
+    enum revert_action action;
     json_open(out, "keys", '[');
-    while (kv_items_next(&items, &item)) {
+    while (revert_next_key(&items, &key, &action)) {
         json_open(out, NULL, '{');
-        json_text(out, "action", action_name(item.version));
-        json_bytes(out, "key", item.key);
+        json_text(out, "action", action_name(action));
+        json_bytes(out, "key", key);
         json_close(out, '}');
     }
     json_close(out, ']');
@@ -54,15 +54,15 @@ static void reply_reverted(struct call *call, const struct kv_result *result)
     struct json out;
     json_init_object(&out);
     json_u64(&out, "revision", call->op.write.result->revision);
-    json_u64(&out, "to", result->revision);
+    json_u64(&out, "to", result->reverted_to);
     /* A retry gets the stored result of its first attempt, for which an age such as "15m" meant an
      * earlier revision.  `time_ms` is then the time of the wrong revision, so it is omitted. */
-    if (result->revision == reverting->op.as_of)
+    if (result->reverted_to == reverting->op.as_of)
         reply_write_time(&out, "time", reverting->time_ms);
     json_u64(&out, "put", result->put);
     json_u64(&out, "deleted", result->deleted);
     json_u64(&out, "skipped", result->skipped);
-    json_u64(&out, "bytes", result->put_bytes);
+    json_u64(&out, "bytes", result->copied_bytes);
     write_keys(&out, result->value);
     call_reply_object(call, 200, &out);
 }

@@ -166,7 +166,7 @@ static void send_report(struct node *node, raft_id to, bool measure)
     frame.report.witness = node_is_witness(node);
     if (frame.report.witness) {
         frame.report.mark = raft_last_position(node->raft);
-        frame.report.roster = roster_checksum(node);
+        frame.report.roster_checksum = roster_checksum(node);
     }
     peers_send(node, to, LANE_CONTROL, false, &frame);
 }

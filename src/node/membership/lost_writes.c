@@ -71,7 +71,7 @@ void receipt_send(struct node *node, const struct raft_msg *reply)
     struct frame frame = { .type = FRAME_ACKNOWLEDGED };
     frame.acknowledged.term = reply->term;
     frame.acknowledged.index = reply->append_reply.match;
-    frame.request = proof(node, reply->term, reply->append_reply.match);
+    frame.proof = proof(node, reply->term, reply->append_reply.match);
     peers_send(node, reply->to, LANE_BULK, true, &frame);
 }
 
@@ -138,7 +138,7 @@ static void return_receipt(struct node *node, raft_id to, raft_index below)
     if (node->role != RAFT_LEADER || peer == NULL || peer->receipt.term != node->term ||
         peer->receipt.index <= below)
         return;
-    struct frame frame = { .type = FRAME_ACKNOWLEDGED, .request = peer->receipt.proof };
+    struct frame frame = { .type = FRAME_ACKNOWLEDGED, .proof = peer->receipt.proof };
     frame.acknowledged.term = peer->receipt.term;
     frame.acknowledged.index = peer->receipt.index;
     peers_send(node, to, LANE_CONTROL, false, &frame);
@@ -162,7 +162,7 @@ static void keep_receipt(struct peer *peer, const struct frame *frame)
         return;
     peer->receipt.term = frame->acknowledged.term;
     peer->receipt.index = frame->acknowledged.index;
-    peer->receipt.proof = frame->request;
+    peer->receipt.proof = frame->proof;
 }
 
 void lost_on_acknowledged(struct node *node, raft_id from, const struct frame *frame)
@@ -176,7 +176,7 @@ void lost_on_acknowledged(struct node *node, raft_id from, const struct frame *f
     /* A receipt from a term later than this node's also proves a loss. */
     if (node->receipts->has_lost_writes || term < node->term ||
         (term == node->term && last >= index) || !node->receipts->ready ||
-        frame->request != proof(node, term, index))
+        frame->proof != proof(node, term, index))
         return;
     node->receipts->has_lost_writes = true;
     char text[META_TEXT_MAX];

@@ -17,7 +17,7 @@ struct blob *roster_for(const struct node *node, const struct member_report *rep
 {
     bool is_current =
         node->role == RAFT_LEADER && statemachine_applied_term(node->sm) == node->term;
-    if (!report->witness || !is_current || report->roster == roster_checksum(node))
+    if (!report->witness || !is_current || report->roster_checksum == roster_checksum(node))
         return NULL;
     return statemachine_roster(node->sm);
 }

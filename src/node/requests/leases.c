@@ -133,7 +133,6 @@ void leases_encode_keepalive(struct op *op)
     op->write.command = command_encode_keep_lease(op->keepalive.lease, op->keepalive.query_only);
 }
 
-/* Between nodes the times travel in the result of a KV_SET (wire.h). */
 void leases_decode_keepalive(struct op *op)
 {
     const struct command_result *result = op->write.result;
@@ -144,8 +143,8 @@ void leases_decode_keepalive(struct op *op)
     }
     if (op->err == ERR_FORBIDDEN)
         op_set_why(op, "write on all keys of the lease");
-    op->keepalive.ttl_ms = op->err == OK ? result->results->version : 0;
-    op->keepalive.remaining_ms = op->err == OK ? result->results->revision : 0;
+    op->keepalive.ttl_ms = op->err == OK ? result->results->ttl_ms : 0;
+    op->keepalive.remaining_ms = op->err == OK ? result->results->remaining_ms : 0;
 }
 
 static enum err renew(struct node *node, const struct command *command, struct kv_result *result)
@@ -171,8 +170,8 @@ static enum err renew(struct node *node, const struct command *command, struct k
     }
     uint64_t due = leases_due_ms(node, lease, now_ms);
     result->type = KV_SET;
-    result->version = lease->info.ttl_ms;
-    result->revision = due > now_ms && !ends ? min_u64(due - now_ms, lease->info.ttl_ms) : 0;
+    result->ttl_ms = lease->info.ttl_ms;
+    result->remaining_ms = due > now_ms && !ends ? min_u64(due - now_ms, lease->info.ttl_ms) : 0;
     return OK;
 }
 

@@ -331,7 +331,7 @@ void leases_touch(struct statemachine *sm, const struct command *command,
     for (uint32_t i = 0; i < command->n; i++) {
         if (result->results[i].type != KV_TOUCH)
             continue;
-        struct lease_info info = find(sm, result->results[i].lease)->lease.info;
+        struct lease_info info = find(sm, result->results[i].touched_lease)->lease.info;
         info.ttl_ms = command->ops[i].ttl_ms;
         info.granted = sm->applied + 1;
         replace(sm, &info, LEASE_NEW);
@@ -410,8 +410,8 @@ void leases_grant(struct statemachine *sm, const struct command *command,
         result->err = ERR_BAD_REQUEST;
     if (result->err != OK)
         return;
-    result->results[0] = (struct kv_result){ .type = KV_SET, .created = entry == NULL };
-    result->results[0].revision = info.id; /* a repeated request has generated another id */
+    result->results[0] =
+        (struct kv_result){ .type = KV_SET, .created = entry == NULL, .lease_id = info.id };
     result->n = 1;
 }
 
@@ -520,7 +520,7 @@ void leases_advance_clock(struct statemachine *sm, const struct command *command
     sm->leases->clock_ms += command->elapsed_ms;
     for (; n < TIMED_PER_ENTRY && (entry = next) != NULL; n++) {
         next = RB_NEXT(term_entries, &sm->leases->by_term, entry);
-        if (entry->lease.info.granted <= command->lease.granted)
+        if (entry->lease.info.granted <= command->granted_up_to)
             set_renewal(sm, entry, LEASE_TIMED, sm->leases->clock_ms);
     }
     work_spend(work, WORK_RECORD * (uint64_t)n);

@@ -76,7 +76,7 @@ static void report(const struct step *step, struct slice key, enum revert_action
                                                 : &result->skipped;
     if (++*count > REVERT_LISTED_MAX || result->value.size >= REVERT_LISTED_BYTES)
         return;
-    kv_page_add(&step->run->values, &(struct kv_item){ .key = key, .version = action });
+    revert_add_key(&step->run->values, key, action);
     result->value.size = step->run->values.size;
 }
 
@@ -118,7 +118,7 @@ static enum err revert_key(const struct step *step, struct slice key)
         return OK;
     }
     report(step, key, exists(&then) ? REVERT_PUT : REVERT_DELETE);
-    step->result->put_bytes += key_data_bytes(key.size, exists(&then) ? &then.row : NULL);
+    step->result->copied_bytes += key_data_bytes(key.size, exists(&then) ? &then.row : NULL);
     if (exists(&then))
         growth_add_put(&step->run->growth, key.size, exists(&now) ? &now.row : NULL,
                        then.row.value_size, false);
@@ -161,7 +161,7 @@ static enum err check_revisions(const struct step *step)
     if (oldest < step->sm->mvcc.compacted)
         return ERR_COMPACTED;
     step->run->oldest = oldest;
-    step->result->revision = op->as_of;
+    step->result->reverted_to = op->as_of;
     return OK;
 }
 

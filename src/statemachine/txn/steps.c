@@ -220,7 +220,7 @@ static enum err set(const struct step *step, struct slice key, struct version *b
         err = count_read(step, before->row.value_size / WORK_COPY_BYTES);
     if (err == OK && op->keep_value)
         err = read_value(step, key, before);
-    step->result->put_bytes = op->keep_value ? before->value.size : 0;
+    step->result->copied_bytes = op->keep_value ? before->value.size : 0;
     if (err == OK)
         err = put(step, key, before, op->keep_value ? before->value : value,
                   op->keep_lease && before != NULL ? before->row.lease : op->lease);
@@ -256,7 +256,7 @@ static enum err touch(const struct step *step, const struct version *version)
     if (lease == NULL || !lease->info.single || lease->n_keys > 1)
         return ERR_BAD_REQUEST;
     work_spend(step->work, WORK_LOOKUP + WORK_ROW_MIN);
-    step->result->lease = version->row.lease;
+    step->result->touched_lease = version->row.lease;
     step->result->revision = version->row.at.revision;
     step->result->create_revision = version->row.create_revision;
     step->result->version = version->row.version;

@@ -262,7 +262,7 @@ static void write_auth(FILE *out, const struct command *command)
                 (int)command->subject.size, (const char *)command->subject.data);
         break;
     case COMMAND_JUMP:
-        fprintf(out, "revision jumps, to at least %" PRIu64, command->revision);
+        fprintf(out, "revision jumps, to at least %" PRIu64, command->min_revision);
         break;
     case COMMAND_IMPORT:
         fprintf(out, "step of an import, %s", COUNTED(command->import.items.size, "byte"));
@@ -297,7 +297,7 @@ static void write_auth_json(struct json *json, const struct command *command)
     else if (command->type == COMMAND_LIMITS)
         json_u64(json, "charge_limit", command->charge_limit);
     else if (command->type == COMMAND_JUMP)
-        json_u64(json, "min_revision", command->revision);
+        json_u64(json, "min_revision", command->min_revision);
     else if (command->type == COMMAND_DELETE_ROLE || command->type == COMMAND_DELETE_TOKEN)
         json_bytes(json, command->type == COMMAND_DELETE_ROLE ? "delete_role" : "delete_token",
                    command->subject);

@@ -49,13 +49,15 @@ static enum err decode_numbers(struct reader *reader, enum command_type type, st
 {
     read_zeros(reader, 7);
     *out = (struct command){ .type = type };
-    if (type == COMMAND_COMPACT || type == COMMAND_JUMP)
+    if (type == COMMAND_COMPACT)
         out->revision = read_u64(reader);
+    if (type == COMMAND_JUMP)
+        out->min_revision = read_u64(reader);
     if (type == COMMAND_LIMITS) {
         out->charge_limit = read_u64(reader);
         out->quota = read_u64(reader);
     }
-    bool is_in_range = type != COMMAND_JUMP || out->revision <= JUMP_REVISION_MAX;
+    bool is_in_range = out->min_revision <= JUMP_REVISION_MAX;
     return reader_ended(reader) && is_in_range ? OK : ERR_CORRUPT;
 }
 

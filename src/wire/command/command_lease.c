@@ -67,9 +67,9 @@ enum err command_decode_lease_time(struct slice bytes, struct command *out)
     *out = (struct command){ .type = (enum command_type)read_u8(&reader) };
     read_zeros(&reader, 7);
     out->elapsed_ms = read_u64(&reader);
-    out->lease.granted = read_u64(&reader);
+    out->granted_up_to = read_u64(&reader);
     bool valid =
-        out->elapsed_ms > 0 && out->elapsed_ms <= LEASE_TTL_MAX_MS && out->lease.granted != 0;
+        out->elapsed_ms > 0 && out->elapsed_ms <= LEASE_TTL_MAX_MS && out->granted_up_to != 0;
     return valid && reader_ended(&reader) ? OK : ERR_CORRUPT;
 }
 

@@ -40,7 +40,7 @@ static bool has_revisions(const struct kv_result *result)
 
 static bool has_copied(const struct kv_result *result)
 {
-    return result->type == KV_SET && result->put_bytes > 0;
+    return result->type == KV_SET && result->copied_bytes > 0;
 }
 
 static bool has_view(const struct kv_result *result)
@@ -84,19 +84,19 @@ static void write_op_result(struct writer *writer, const struct kv_result *resul
         write_u64(writer, result->version);
     }
     if (has_copied(result))
-        write_u32(writer, (uint32_t)result->put_bytes);
+        write_u32(writer, (uint32_t)result->copied_bytes);
     if (result->type == KV_DELETE)
         write_u64(writer, result->deleted);
     if (result->type == KV_REVERT) {
-        write_u64(writer, result->revision);
+        write_u64(writer, result->reverted_to);
         write_u64(writer, result->put);
         write_u64(writer, result->deleted);
         write_u64(writer, result->skipped);
-        write_u64(writer, result->put_bytes);
+        write_u64(writer, result->copied_bytes);
     }
     if (result->type == KV_IMPORT) {
         write_u64(writer, result->digest);
-        write_u64(writer, result->contents);
+        write_u64(writer, result->n_keys_and_leases);
     }
     if (has_view(result)) {
         write_u64(writer, result->view.revision);
@@ -135,20 +135,20 @@ static bool read_op_result(struct reader *reader, struct kv_result *out)
         out->create_revision = read_u64(reader);
         out->version = read_u64(reader);
     }
-    if ((flags & FLAG_COPIED) && (out->put_bytes = read_u32(reader)) == 0)
+    if ((flags & FLAG_COPIED) && (out->copied_bytes = read_u32(reader)) == 0)
         return false;
     if (type == KV_DELETE)
         out->deleted = read_u64(reader);
     if (type == KV_REVERT) {
-        out->revision = read_u64(reader);
+        out->reverted_to = read_u64(reader);
         out->put = read_u64(reader);
         out->deleted = read_u64(reader);
         out->skipped = read_u64(reader);
-        out->put_bytes = read_u64(reader);
+        out->copied_bytes = read_u64(reader);
     }
     if (type == KV_IMPORT) {
         out->digest = read_u64(reader);
-        out->contents = read_u64(reader);
+        out->n_keys_and_leases = read_u64(reader);
     }
     if (has_view(out)) {
         out->view.revision = read_u64(reader);
@@ -159,6 +159,25 @@ static bool read_op_result(struct reader *reader, struct kv_result *out)
     if (has_value(out))
         out->value = read_slice(reader, read_u32(reader));
     return !reader->bad && (!has_items(out) || items_valid(out->value));
+}
+
+/* ---- the keys that a revert lists
+ *
+ * Each key is encoded as an item without a value.  The action takes the place of the version. */
+
+void revert_add_key(struct kv_page *keys, struct slice key, enum revert_action action)
+{
+    kv_page_add(keys, &(struct kv_item){ .key = key, .version = action });
+}
+
+bool revert_next_key(struct slice *keys, struct slice *key, enum revert_action *action)
+{
+    struct kv_item item;
+    if (!kv_items_next(keys, &item))
+        return false;
+    *key = item.key;
+    *action = (enum revert_action)item.version;
+    return true;
 }
 
 /* ---- the result of a command */

@@ -201,7 +201,7 @@ static void write_report(struct writer *writer, const struct frame *frame)
     write_u64(writer, frame->report.pinned_term);
     write_u64(writer, frame->report.mark.index);
     write_u64(writer, frame->report.mark.term);
-    write_u64(writer, frame->report.roster);
+    write_u64(writer, frame->report.roster_checksum);
     for (uint32_t i = 0; i < measured->n; i++) {
         write_u64(writer, measured->peer[i]);
         write_u32(writer, measured->round_trip_us[i]);
@@ -229,7 +229,7 @@ static bool read_report(struct reader *reader, struct frame *out)
     out->report.pinned_term = read_u64(reader);
     out->report.mark.index = read_u64(reader);
     out->report.mark.term = read_u64(reader);
-    out->report.roster = read_u64(reader);
+    out->report.roster_checksum = read_u64(reader);
     if (measured->n > MEMBERS_MAX || measured->degraded >> DEGRADATIONS != 0 ||
         measured->blocked >> measured->n != 0 || out->report.health >= HEALTHS ||
         (flags & ~(REPORT_WITNESS | REPORT_LASTING_LEADER)) != 0)

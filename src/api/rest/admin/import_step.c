@@ -14,7 +14,7 @@ static void reply(struct call *call, const struct command_result *result)
     json_init_object(&out);
     json_u64(&out, "revision", result->revision);
     json_bool(&out, "exact", result->results[0].exact);
-    json_u64(&out, "contents", result->results[0].contents);
+    json_u64(&out, "contents", result->results[0].n_keys_and_leases);
     json_id(&out, "digest", result->results[0].digest);
     call_reply_object(call, 200, &out);
 }
