@@ -116,12 +116,13 @@ static void write_auth_commands(void)
                            command_encode_lease(&lease),
                            command_encode_expiry(&lease),
                            command_encode_keep_lease(lease.id, true),
+                           command_encode_lease_time(100, lease.granted),
                            command_encode_as_user(token.id, 0, blob_slice(batch)),
                            command_encode_idempotent(&idempotency, blob_slice(batch)) };
     static const char *const names[] = { "seed-role",      "seed-token", "seed-no-role",
                                          "seed-no-token",  "seed-time",  "seed-compact",
                                          "seed-window",    "seed-lease", "seed-expiry",
-                                         "seed-keepalive", "seed-as",    "seed-once" };
+                                         "seed-keepalive", "seed-lease-time", "seed-as",    "seed-once" };
     for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) {
         write_seed("command", names[i], (struct slice[]){ slice_of("\0", 1), blob_slice(all[i]) }, 2);
         blob_unref(all[i]);
