@@ -4,7 +4,9 @@
 Each folder of src holds a file `.may_include`, one rule a line:
 
     owns raft.h          include/holdfast/raft.h is this folder's contract, bound by its rules
-    holdfast/panic.h     this public header may be included
+    src/wire             the public headers that this other folder owns may be included
+    not clock.h          except for these
+    holdfast/panic.h     this one public header may be included
     lmdb.h, event2/*     so may these of the system
     libc                 the C library and POSIX;  libc-pure: what does no I/O and allocates nothing
 
@@ -35,6 +37,7 @@ class Rules:
 
     def __init__(self, top, folder):
         self.folder, self.owns, self.allowed, self.libc = folder, set(), [], set()
+        self.folders, self.excluded = set(), set()
         with open(os.path.join(top, "src", folder, ".may_include"), encoding="utf-8") as file:
             for line in file:
                 words = line.split("#")[0].replace(",", " ").split()
@@ -43,8 +46,13 @@ class Rules:
                 if words[0] == "owns":
                     self.owns |= {f"holdfast/{word}" for word in words[1:]}
                     continue
+                if words[0] == "not":
+                    self.excluded |= {f"holdfast/{word}" for word in words[1:]}
+                    continue
                 for word in words:
-                    if word in ("libc", "libc-pure"):
+                    if re.fullmatch(r"src/\w+", word):
+                        self.folders.add(word[len("src/"):])
+                    elif word in ("libc", "libc-pure"):
                         self.libc |= LIBC if word == "libc" else LIBC_PURE
                     else:
                         self.allowed.append(word)
@@ -109,6 +117,8 @@ def check(top):
         rules = Rules(top, folder)
         all_rules.append(rules)
         owner.update({header: folder for header in rules.owns})
+    for rules in all_rules:
+        rules.allowed += [header for header in owner.keys() - rules.excluded if owner[header] in rules.folders]
     for header in sources.files(top, ["include"], (".h",)):
         if os.path.relpath(header, "include") not in owner:
             complaints.append(f"{header}: no folder owns it: add `owns {os.path.basename(header)}` to "

@@ -16,6 +16,7 @@ import log_members
 import names
 import purity
 import size
+import uses
 
 
 class Tree:
@@ -108,6 +109,23 @@ class Includes(unittest.TestCase):
         tree = layers()
         tree.write("src/base/.may_include", "owns err.h\nholdfast/storage.h libc\n")
         self.expect(tree, "base -> storage -> base")
+
+
+class Uses(unittest.TestCase):
+    HEADERS = {"include/holdfast/inner.h": "/* x */\nstruct inner {\n    int depth;\n};\nvoid inner_run(void);\n",
+               "include/holdfast/outer.h": "/* x */\n#include <holdfast/inner.h>\n\nvoid outer_run(struct inner inner);\n"}
+
+    def tree(self, body):
+        return Tree(**self.HEADERS, **{"src/base/f.c": "/* x */\n#include <holdfast/outer.h>\n\nvoid f(void)\n{\n" + body + "}\n"})
+
+    def test_a_header_that_arrives_only_through_another_is_reported_and_added(self):
+        tree = self.tree("    outer_run(x);\n    inner_run();\n")
+        self.assertEqual(uses.check(tree.top, fixes=True)[0], ["src/base/f.c: uses <holdfast/inner.h>, and must include it"])
+        self.assertEqual(uses.check(tree.top)[0], [])
+
+    def test_an_unused_header_is_reported(self):
+        tree = self.tree("    /* outer_run() */\n")
+        self.assertEqual(uses.check(tree.top)[0], ["src/base/f.c: includes <holdfast/outer.h>, and uses nothing of it"])
 
 
 class Size(unittest.TestCase):

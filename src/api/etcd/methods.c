@@ -1,6 +1,6 @@
 /* methods.c - the table of etcd's methods.  Like a route, each says what a client needs. */
 #include "../handlers.h"
-#include "services/services.h"
+#include "services/services.h" /* The macros below paste the names of the handlers together. */
 
 #define METHOD(name, gateway_path, type, handler, class_word, needs_word)                          \
     {                                                                                              \
