@@ -9,6 +9,8 @@
 #define HOLDFAST_ADMISSION_H
 
 #include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
 
 struct admission_config {
     bool auth;                              /* requests need an identity */

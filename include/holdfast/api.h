@@ -8,9 +8,14 @@
 #define HOLDFAST_API_H
 
 #include <holdfast/admission.h>
-#include <holdfast/http.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
 #include <holdfast/node.h>
+#include <holdfast/op.h>
+#include <holdfast/peer.h>
 #include <holdfast/trace.h>
+
+#include <cjson/cJSON.h>
 
 struct event_base;
 struct tls;

@@ -2,7 +2,11 @@
 #ifndef HOLDFAST_BACKUP_FILE_H
 #define HOLDFAST_BACKUP_FILE_H
 
+#include <holdfast/err.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
+#include <holdfast/when.h>
+#include <holdfast/wire.h>
 
 enum { BACKUP_MESSAGE_MAX = 2 * STORAGE_MESSAGE_MAX };
 

@@ -8,6 +8,7 @@
 #ifndef HOLDFAST_BACKUP_ROTATION_H
 #define HOLDFAST_BACKUP_ROTATION_H
 
+#include <holdfast/backup_file.h>
 #include <holdfast/backup_folder.h>
 
 enum backup_fate {

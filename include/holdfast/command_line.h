@@ -3,8 +3,6 @@
 #define HOLDFAST_COMMAND_LINE_H
 
 #include <holdfast/blob.h>
-#include <holdfast/panic.h>
-#include <holdfast/values.h>
 
 #include <stdio.h>
 

@@ -6,6 +6,7 @@
 #ifndef HOLDFAST_GRPC_H
 #define HOLDFAST_GRPC_H
 
+#include <holdfast/blob.h>
 #include <holdfast/http.h>
 
 enum grpc_code {

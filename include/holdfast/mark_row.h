@@ -5,6 +5,8 @@
 #ifndef HOLDFAST_MARK_ROW_H
 #define HOLDFAST_MARK_ROW_H
 
+#include <holdfast/err.h>
+#include <holdfast/raft.h>
 #include <holdfast/storage.h>
 
 #define META_MARK "mark"

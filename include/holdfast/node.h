@@ -10,14 +10,15 @@
 #define HOLDFAST_NODE_H
 
 #include <holdfast/auth.h>
-#include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/histogram.h>
+#include <holdfast/limits.h>
 #include <holdfast/obstacle.h>
 #include <holdfast/op.h>
 #include <holdfast/peer.h>
 #include <holdfast/progress.h>
 #include <holdfast/raft.h>
+#include <holdfast/shortage.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/storage.h>
 #include <holdfast/wire.h>

@@ -9,6 +9,7 @@
 #include <holdfast/err.h>
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 enum { OBSTACLES_MAX = 16 };

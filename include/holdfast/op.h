@@ -22,8 +22,11 @@
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
+#include <holdfast/kv.h>
+#include <holdfast/raft.h>
 #include <holdfast/shortage.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/when.h>
 #include <holdfast/wire.h>
 
 #include <bsd/sys/queue.h>

@@ -7,7 +7,8 @@
 #define HOLDFAST_OPTIONS_H
 
 #include <holdfast/command_line.h>
-#include <holdfast/log.h>
+#include <holdfast/limits.h>
+#include <holdfast/values.h>
 
 enum storage_kind { STORAGE_LMDB, STORAGE_MEMORY };
 

@@ -8,7 +8,7 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
-#include <holdfast/limits.h>
+#include <holdfast/raft.h>
 #include <holdfast/wire.h>
 
 /* Each lane is a connection of its own, so that small frames never queue behind large ones. */

@@ -5,7 +5,12 @@
 #ifndef HOLDFAST_READONLY_H
 #define HOLDFAST_READONLY_H
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/raft.h>
+#include <holdfast/storage.h>
 #include <holdfast/verify.h>
+#include <holdfast/wire.h>
 
 /* ---- the directory */
 

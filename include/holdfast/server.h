@@ -3,8 +3,10 @@
 #ifndef HOLDFAST_SERVER_H
 #define HOLDFAST_SERVER_H
 
+#include <holdfast/limits.h>
 #include <holdfast/node.h>
 #include <holdfast/options.h>
+#include <holdfast/statemachine.h>
 
 /* Runs a node until it is stopped; returns the exit status of the program. */
 int server_command(int argc, char **argv);

@@ -12,9 +12,12 @@
 #ifndef HOLDFAST_STATEMACHINE_H
 #define HOLDFAST_STATEMACHINE_H
 
+#include <holdfast/auth.h>
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/kv.h>
+#include <holdfast/limits.h>
+#include <holdfast/raft.h>
 #include <holdfast/storage.h>
 #include <holdfast/when.h>
 #include <holdfast/wire.h>

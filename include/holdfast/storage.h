@@ -14,6 +14,8 @@
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/job_queue.h>
+#include <holdfast/limits.h>
+#include <holdfast/raft.h>
 #include <holdfast/shortage.h>
 #include <holdfast/wire.h>
 

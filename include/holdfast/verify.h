@@ -6,8 +6,11 @@
 #ifndef HOLDFAST_VERIFY_H
 #define HOLDFAST_VERIFY_H
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
 #include <holdfast/row_stream.h>
 #include <holdfast/storage.h>
+#include <holdfast/wire.h>
 
 /* The checks that need the state machine, which storage does not know (node_state_checks). */
 struct state_checks {

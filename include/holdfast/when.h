@@ -4,7 +4,6 @@
 #define HOLDFAST_WHEN_H
 
 #include <holdfast/blob.h>
-#include <holdfast/values.h>
 
 struct when { /* zeros: now */
     enum when_kind { WHEN_NOW, WHEN_REVISION, WHEN_TIME, WHEN_AGE } kind;

@@ -9,9 +9,7 @@
 
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
-#include <holdfast/cluster_version.h>
 #include <holdfast/err.h>
-#include <holdfast/formats.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/raft.h>

@@ -1,6 +1,6 @@
 /* admission.c - identifies a request's credential, and applies the rate limits.  Limits are
  * keyed by a seeded hash of the identity or the address, the client key. */
-#include <holdfast/arithmetic.h>
+#include <holdfast/admission.h>
 
 #include "audit_writer.h"
 #include "credential.h"
@@ -9,13 +9,16 @@
 #include "root_tokens.h"
 #include "sealed_token.h"
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/budget.h>
 #include <holdfast/clock.h>
+#include <holdfast/limits.h>
 #include <holdfast/values.h>
 
 #include <arpa/inet.h>
 #include <sha256.h>
 #include <stdlib.h>
+#include <string.h>
 #include <xxhash.h>
 
 enum {

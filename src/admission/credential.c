@@ -5,8 +5,10 @@
  * scrypt hash signs its login tokens. */
 #include "credential.h"
 
+#include <holdfast/admission.h>
 #include <holdfast/base64.h>
 #include <holdfast/clock.h>
+#include <holdfast/err.h>
 #include <holdfast/panic.h>
 #include <holdfast/text.h>
 #include <holdfast/values.h>
@@ -16,6 +18,8 @@
 #include <openssl/err.h>
 #include <openssl/evp.h>
 #include <sha256.h>
+#include <stdio.h>
+#include <string.h>
 #include <strings.h>
 
 enum {

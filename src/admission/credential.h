@@ -2,7 +2,9 @@
 #ifndef ADMISSION_CREDENTIAL_H
 #define ADMISSION_CREDENTIAL_H
 
-#include <holdfast/admission.h>
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/limits.h>
 
 enum { CREDENTIAL_SECRET_MIN = 16, CREDENTIAL_SECRET_MAX = 256 };
 

@@ -10,6 +10,7 @@
 
 #include <pthread.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum { WAYS = 8 };
 #define FILL_MAX (UINT64_MAX / 4)

@@ -2,8 +2,6 @@
  * key, which is an eviction, or swap times that are both current. */
 #include "recent_keys.h"
 
-#include <holdfast/blob.h>
-
 enum { WAYS = RECENT_WAYS, SETS = SENDERS_MAX / WAYS };
 _Static_assert((int)SENDERS_MAX >= 4 * (int)TOKENS_MAX,
                "all tokens must fit, even if spread unevenly");

@@ -8,6 +8,7 @@
 
 #include "credential.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/file_user.h>
 #include <holdfast/log.h>
 #include <holdfast/secret_file.h>
@@ -15,6 +16,7 @@
 
 #include <pthread.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum { FILE_SIZE_MAX = ROOT_TOKENS_MAX * (CREDENTIAL_SECRET_MAX + 2), CHECK_INTERVAL_MS = 1000 };
 

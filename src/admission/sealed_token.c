@@ -13,12 +13,15 @@
  *     id (8), nonce (12), the token in AES-256-GCM, tag (16) */
 #include "sealed_token.h"
 
+#include <holdfast/admission.h>
+#include <holdfast/auth.h>
 #include <holdfast/clock.h>
 #include <holdfast/panic.h>
 
 #include <openssl/err.h>
 #include <openssl/evp.h>
 #include <sha256.h>
+#include <string.h>
 
 enum { ID_SIZE = 8, NONCE_SIZE = 12, TAG_SIZE = 16, TOKEN_AT = ID_SIZE + NONCE_SIZE };
 enum { OVERHEAD = TOKEN_AT + TAG_SIZE };

@@ -4,6 +4,8 @@
 
 #include "credential.h"
 
+#include <holdfast/blob.h>
+
 /* What the nodes store of a token, and derive its key from. */
 struct seal {
     const unsigned char *digest; /* AUTH_DIGEST_SIZE bytes */

@@ -1,10 +1,19 @@
 /* api.c - starts and stops the client APIs of a node: creates the HTTP workers, and shuts them
  * down in an order that leaves no call waiting for a node that is gone. */
-#include "client_budgets.h"
-#include "security/password_hasher.h"
+#include <holdfast/api.h>
 
+#include "call.h"
+#include "client_budgets.h"
+#include "http_worker.h"
+#include "security/password_hasher.h"
+#include "task_queue.h"
+
+#include <holdfast/budget.h>
+#include <holdfast/http.h>
+#include <holdfast/limits.h>
 #include <holdfast/panic.h>
 
+#include <stdio.h>
 #include <stdlib.h>
 
 static enum err fail_to_start(const struct api *api, char *message)

@@ -6,11 +6,16 @@
  * and completion are plain function calls.  A worker thread instead posts the call to the node's
  * thread, which posts it back when the op is complete. */
 #include "call.h"
+
 #include "client_budgets.h"
 
+#include <holdfast/admission.h>
+#include <holdfast/api.h>
+#include <holdfast/budget.h>
 #include <holdfast/overload.h>
 
 #include <stdlib.h>
+#include <string.h>
 
 /* ---- Creating and freeing calls */
 

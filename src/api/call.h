@@ -19,6 +19,22 @@
 #define API_CALL_H
 
 #include "http_worker.h"
+#include "parameters.h"
+#include "problem.h"
+#include "security/unprotected_calls.h"
+#include "task_queue.h"
+
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/http.h>
+#include <holdfast/json.h>
+#include <holdfast/node.h>
+#include <holdfast/op.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/trace.h>
+#include <holdfast/when.h>
+#include <holdfast/wire.h>
 
 /* What a client must prove before a route's handler runs.  request_checks.c enforces it. */
 enum route_needs {

@@ -6,7 +6,13 @@
  * used up a budget then still leaves room in the node for the other clients. */
 #include "client_budgets.h"
 
+#include <holdfast/admission.h>
+#include <holdfast/blob.h>
+#include <holdfast/budget.h>
+#include <holdfast/http.h>
+#include <holdfast/limits.h>
 #include <holdfast/memory_limit.h>
+#include <holdfast/op.h>
 #include <holdfast/overload.h>
 
 #include <event2/event.h>

@@ -4,6 +4,7 @@
 #define API_CLIENT_BUDGETS_H
 
 #include "call.h"
+#include "http_worker.h"
 
 /* How long a shared budget may stay overdrawn before calls are ended to make room, and the pause
  * between two such rounds.  It is long enough for the node to end the watches that the previous

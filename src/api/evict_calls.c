@@ -8,7 +8,13 @@
  * until the budget is within its limit. */
 #include "evict_calls.h"
 
+#include "call.h"
 #include "client_budgets.h"
+#include "http_worker.h"
+
+#include <holdfast/budget.h>
+#include <holdfast/err.h>
+#include <holdfast/op.h>
 
 static bool is_etcd_stream(const struct call *call)
 {

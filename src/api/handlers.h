@@ -3,6 +3,21 @@
 #define HOLDFAST_API_HANDLERS_H
 
 #include "call.h"
+#include "http_worker.h"
+#include "problem.h"
+
+#include <holdfast/api.h>
+#include <holdfast/blob.h>
+#include <holdfast/http.h>
+#include <holdfast/json.h>
+#include <holdfast/kv.h>
+#include <holdfast/node.h>
+#include <holdfast/raft.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
+#include <holdfast/when.h>
+
+#include <cjson/cJSON.h>
 
 void kv_get(struct call *call);
 void kv_put(struct call *call);

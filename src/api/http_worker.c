@@ -1,11 +1,16 @@
 /* http_worker.c - a worker is one event loop that serves HTTP.  This file sets up its listeners and
  * their limits, starts its thread, and shuts it down.  Each complete request becomes a struct call
  * here, and goes on to routes.c. */
+#include "http_worker.h"
+
+#include "call.h"
 #include "client_budgets.h"
 #include "evict_calls.h"
-#include "handlers.h"
 
 #include <holdfast/admission.h>
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/op.h>
 #include <holdfast/panic.h>
 #include <holdfast/tcp.h>
 #include <holdfast/thread.h>
@@ -13,6 +18,7 @@
 #include <event2/event.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum {
     HEADERS_TIMEOUT_MS = 10 * 1000,

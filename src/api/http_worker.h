@@ -17,6 +17,14 @@
 
 #include <holdfast/api.h>
 #include <holdfast/budget.h>
+#include <holdfast/err.h>
+#include <holdfast/histogram.h>
+#include <holdfast/http.h>
+#include <holdfast/limits.h>
+#include <holdfast/node.h>
+#include <holdfast/storage.h>
+#include <holdfast/trace.h>
+#include <holdfast/wire.h>
 
 struct call;
 struct route;

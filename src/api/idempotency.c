@@ -5,6 +5,14 @@
  * a checksum of the HTTP request and not of the encoded command, because the command may contain
  * random ids that differ in each attempt. */
 #include "call.h"
+#include "parameters.h"
+#include "problem.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/http.h>
+#include <holdfast/limits.h>
+#include <holdfast/wire.h>
 
 static struct slice header(const struct call *call, const char *name)
 {

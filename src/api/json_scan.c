@@ -9,11 +9,13 @@
  * so it cannot accept a string that the validator rejects. */
 #include "json_scan.h"
 
+#include <holdfast/err.h>
 #include <holdfast/hex.h>
 #include <holdfast/json.h>
 
 #include <cjson/cJSON.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistr.h>
 
 /* ---- Single tokens */

@@ -7,6 +7,10 @@
 
 #include "problem.h"
 
+#include <holdfast/blob.h>
+
+#include <cjson/cJSON.h>
+
 struct cJSON;
 
 enum {

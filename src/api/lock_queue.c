@@ -7,7 +7,14 @@
 #include "lock_queue.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/auth.h>
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
+#include <holdfast/lock_key.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/wire.h>
 
+#include <string.h>
 #include <sys/param.h>
 
 enum {

@@ -29,7 +29,9 @@
 
 #include "call.h"
 
-#include <holdfast/lock_key.h>
+#include <holdfast/blob.h>
+#include <holdfast/kv.h>
+#include <holdfast/op.h>
 
 enum lock_wait_result {
     LOCK_ACQUIRED,

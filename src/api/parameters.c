@@ -5,8 +5,14 @@
  * is never silently ignored. */
 #include "parameters.h"
 
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
 #include <holdfast/pattern.h>
 #include <holdfast/text.h>
+#include <holdfast/values.h>
+
+#include <stdio.h>
+#include <string.h>
 
 const char *const consistency_names[] = { "linearizable", "lease", "stale", "serializable",
                                           "available" };

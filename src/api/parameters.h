@@ -5,8 +5,11 @@
 
 #include "problem.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/http.h>
-#include <holdfast/node.h>
+#include <holdfast/op.h>
+#include <holdfast/when.h>
+#include <holdfast/wire.h>
 
 /* Each query parameter has one bit, and each route lists the bits that it accepts.  The bits are
  * macros because an enum could hold only 31 of them. */

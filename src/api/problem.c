@@ -6,6 +6,7 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 
 bool problem_set(struct problem *problem, enum err err, const char *hint, const char *format, ...)
 {

@@ -1,17 +1,37 @@
 /* respond.c - turns a call's result into an HTTP response: the common headers, the JSON error
  * object with its hint and outcome, redirects to the leader, and the request counters. */
 #include "call.h"
+#include "http_worker.h"
+#include "parameters.h"
+#include "problem.h"
 #include "rest/watch_format.h"
 #include "security/audit_line.h"
 
+#include <holdfast/admission.h>
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/histogram.h>
+#include <holdfast/http.h>
+#include <holdfast/json.h>
+#include <holdfast/limits.h>
 #include <holdfast/log.h>
 #include <holdfast/memory_limit.h>
+#include <holdfast/node.h>
+#include <holdfast/obstacle.h>
+#include <holdfast/op.h>
 #include <holdfast/panic.h>
+#include <holdfast/raft.h>
+#include <holdfast/shortage.h>
 #include <holdfast/text.h>
 #include <holdfast/tls.h>
+#include <holdfast/trace.h>
+#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
 
 const int reply_statuses[STATUS_SLOTS] = {
     200, 201, 204, 304, 307, 400, 401, 403, 404, 405, 409,

@@ -1,9 +1,21 @@
 /* routes.c - the table of REST routes, and the dispatch of a request to its handler.  To add a
  * route, add a row here and the handler to handlers.h, and describe it in holdfast-api(7). */
+#include "call.h"
 #include "handlers.h"
+#include "http_worker.h"
+#include "parameters.h"
+#include "problem.h"
+#include "security/cross_origin.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
 #include <holdfast/grpc.h>
+#include <holdfast/http.h>
+#include <holdfast/node.h>
 #include <holdfast/text.h>
+
+#include <stdio.h>
+#include <string.h>
 
 enum { READ_METHODS = HTTP_GET | HTTP_HEAD };
 

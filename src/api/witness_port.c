@@ -5,9 +5,18 @@
  * members.  In particular it forwards no membership changes, because it cannot know whether the
  * client may make them.  A token that the witness cannot verify may well be valid, so that client
  * is told to ask another node, and does not get a 401. */
+#include "call.h"
 #include "handlers.h"
+#include "problem.h"
 
+#include <holdfast/auth.h>
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
+#include <holdfast/node.h>
+#include <holdfast/op.h>
 #include <holdfast/text.h>
+
+#include <stdio.h>
 
 static bool needs_no_data(const struct route *route)
 {

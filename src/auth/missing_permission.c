@@ -1,6 +1,10 @@
 /* missing_permission.c - the name of a missing permission, for error messages. */
 #include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/limits.h>
 #include <holdfast/text.h>
+
+#include <stdio.h>
 
 enum { KEY_TEXT_MAX = 88 }; /* two keys and the words around them fit AUTH_WHY_MAX */
 

@@ -3,10 +3,12 @@
  * An identity may do what any permission of any of its roles allows.  There are no deny rules, so
  * the order of roles and permissions does not matter. */
 #include <holdfast/auth.h>
-
+#include <holdfast/blob.h>
+#include <holdfast/limits.h>
 #include <holdfast/panic.h>
 
 #include <stdlib.h>
+#include <string.h>
 
 bool auth_same_digest(const unsigned char a[AUTH_DIGEST_SIZE],
                       const unsigned char b[AUTH_DIGEST_SIZE])

@@ -1,6 +1,11 @@
 /* role_edits.c - applies a partial change, such as granting a permission or setting a password, to
  * a role or a token. */
 #include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
+
+#include <string.h>
 
 bool auth_edit_has_user(enum auth_edit_kind kind)
 {

@@ -1,7 +1,10 @@
 /* validate.c - validation of roles and tokens, and the names of the areas. */
 #include <holdfast/auth.h>
-
+#include <holdfast/blob.h>
+#include <holdfast/limits.h>
 #include <holdfast/text.h>
+
+#include <string.h>
 
 static const struct {
     const char *name;

@@ -2,6 +2,7 @@
 #include <holdfast/job_queue.h>
 
 #include <stdlib.h>
+#include <string.h>
 #include <time.h>
 
 #ifndef __GLIBC__ /* musl uses the clock that job_queue_init has set */

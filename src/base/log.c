@@ -5,12 +5,15 @@
  * A thread that logs waits until its line is written, so the log is complete after a crash and an
  * event is in it before its effects are.  But all such waits together take at most WAIT_US of a
  * second.  Beyond that, lines collect in a queue, and those that do not fit are dropped. */
+#include <holdfast/log.h>
+
 #include "log_json.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/blob.h>
 #include <holdfast/clock.h>
 #include <holdfast/job_queue.h>
-#include <holdfast/log.h>
+#include <holdfast/json.h>
 #include <holdfast/panic.h>
 #include <holdfast/text.h>
 #include <holdfast/thread.h>
@@ -19,7 +22,9 @@
 #include <inttypes.h>
 #include <poll.h>
 #include <stdarg.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 

@@ -6,6 +6,10 @@
 #include "log_json.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/blob.h>
+
+#include <stdio.h>
+#include <string.h>
 
 /* A value that makes the line too long is shortened, or left out with its name. */
 static void put_member(struct json *line, const char *name, size_t name_size, struct slice value,

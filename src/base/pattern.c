@@ -4,6 +4,8 @@
  * literal byte moves a bit up by one, and a star lets it stay.  So each byte is read once. */
 #include <holdfast/pattern.h>
 
+#include <string.h>
+
 bool pattern_is_valid(struct slice text)
 {
     const char *bytes = text.data;

@@ -4,6 +4,7 @@
 #include <holdfast/text.h>
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <sys/ioctl.h>
 #include <sys/param.h>
 #include <unistd.h>

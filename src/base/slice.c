@@ -1,6 +1,8 @@
 /* slice.c - compares and parses borrowed bytes.  It calls no other module. */
 #include <holdfast/blob.h>
 
+#include <string.h>
+
 int slice_compare(struct slice a, struct slice b)
 {
     size_t common = a.size < b.size ? a.size : b.size;

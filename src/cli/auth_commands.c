@@ -4,9 +4,16 @@
  * admin:members for what only administrators do.  It is printed as it is typed. */
 #include "session.h"
 
+#include <holdfast/client.h>
+#include <holdfast/command_line.h>
+#include <holdfast/json_tree.h>
+#include <holdfast/limits.h>
 #include <holdfast/secret_file.h>
 
+#include <cjson/cJSON.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum { PERMISSION_TEXT_MAX = 2 * KEY_SIZE_MAX + 64 };
 

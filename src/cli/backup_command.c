@@ -10,16 +10,26 @@
 #include <holdfast/backup_file.h>
 #include <holdfast/backup_folder.h>
 #include <holdfast/backup_rotation.h>
+#include <holdfast/blob.h>
+#include <holdfast/client.h>
 #include <holdfast/clock.h>
+#include <holdfast/command_line.h>
 #include <holdfast/descriptors.h>
+#include <holdfast/err.h>
 #include <holdfast/json.h>
+#include <holdfast/progress.h>
 #include <holdfast/secret_file.h>
 #include <holdfast/shortage.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/text.h>
+#include <holdfast/values.h>
 
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>

@@ -1,6 +1,14 @@
 /* client_flags.c - the flags of the commands that speak to a cluster. */
 #include "session.h"
 
+#include <holdfast/client.h>
+#include <holdfast/command_line.h>
+#include <holdfast/connect.h>
+#include <holdfast/limits.h>
+#include <holdfast/values.h>
+
+#include <string.h>
+
 enum { TIMEOUT_MAX_MS = 3600 * 1000 };
 #define TTL_MAX_MS (100ULL * 365 * 24 * 3600 * 1000)
 

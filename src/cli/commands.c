@@ -1,6 +1,8 @@
 /* commands.c - the table of the commands that speak to a cluster. */
 #include "session.h"
 
+#include <holdfast/limits.h>
+
 const struct client_command client_commands[] = {
     { "get", "KEY", "print a value", FLAG_READ | FLAG_AT | FLAG_RAW | FLAG_PERCENT, 1, 1,
       .run = client_get },

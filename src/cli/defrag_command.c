@@ -3,10 +3,18 @@
  * The leader goes last, so that leadership changes at most once. */
 #include "session.h"
 
+#include <holdfast/client.h>
+#include <holdfast/command_line.h>
 #include <holdfast/json.h>
+#include <holdfast/json_tree.h>
+#include <holdfast/progress.h>
+#include <holdfast/text.h>
 #include <holdfast/thread.h>
 
+#include <cjson/cJSON.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 enum { STATUS_TIMEOUT_MS = 1500 };

@@ -2,10 +2,16 @@
  * prints each as it arrives. */
 #include "session.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/client.h>
+#include <holdfast/command_line.h>
 #include <holdfast/json.h>
+#include <holdfast/text.h>
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 static void print_value(const struct client_flags *flags, const struct holdfast_result *result)
 {

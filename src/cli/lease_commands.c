@@ -1,7 +1,16 @@
 /* lease_commands.c - holdfast lease: grant, keep alive, revoke and list. */
 #include "session.h"
 
-#include <holdfast/json.h>
+#include <holdfast/blob.h>
+#include <holdfast/command_line.h>
+#include <holdfast/json_tree.h>
+#include <holdfast/limits.h>
+#include <holdfast/text.h>
+#include <holdfast/values.h>
+
+#include <cjson/cJSON.h>
+#include <stdio.h>
+#include <string.h>
 
 static void print_id(cJSON *json)
 {

@@ -7,13 +7,20 @@
 #include "interrupt.h"
 #include "session.h"
 
+#include <holdfast/client.h>
 #include <holdfast/clock.h>
+#include <holdfast/command_line.h>
 #include <holdfast/descriptors.h>
+#include <holdfast/json_tree.h>
+#include <holdfast/limits.h>
 
+#include <cjson/cJSON.h>
 #include <dirent.h>
 #include <errno.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/prctl.h>
 #include <sys/time.h>
 #include <sys/wait.h>

@@ -2,16 +2,23 @@
 #include "demo/demo.h"
 #include "session.h"
 
+#include <holdfast/client.h>
+#include <holdfast/cluster_version.h>
+#include <holdfast/command_line.h>
 #include <holdfast/descriptors.h>
 #include <holdfast/etcd_settings.h>
+#include <holdfast/formats.h>
 #include <holdfast/log.h>
 #include <holdfast/mapped_files.h>
 #include <holdfast/server.h>
 #include <holdfast/storage.h>
 #include <holdfast/tools.h>
+#include <holdfast/values.h>
 
 #include <event2/event.h>
 #include <signal.h>
+#include <stdio.h>
+#include <string.h>
 
 struct subcommand {
     const char *name, *summary;

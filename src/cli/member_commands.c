@@ -1,6 +1,14 @@
 /* member_commands.c - holdfast member and holdfast leader: membership and leadership. */
 #include "session.h"
 
+#include <holdfast/client.h>
+#include <holdfast/command_line.h>
+#include <holdfast/json_tree.h>
+
+#include <cjson/cJSON.h>
+#include <stdio.h>
+#include <string.h>
+
 /* The role also shows any pending change to the member. */
 static void explain_role(cJSON *member)
 {

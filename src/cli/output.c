@@ -1,12 +1,23 @@
 /* output.c - how the client's subcommands read arguments, print responses and report errors. */
 #include "session.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/client.h>
+#include <holdfast/command_line.h>
+#include <holdfast/connect.h>
 #include <holdfast/json.h>
+#include <holdfast/json_tree.h>
+#include <holdfast/limits.h>
+#include <holdfast/panic.h>
 #include <holdfast/percent.h>
+#include <holdfast/text.h>
 
+#include <cjson/cJSON.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 struct holdfast_result *client_request(struct session *session, const char *method,
                                        const char *path, cJSON *object)

@@ -1,9 +1,15 @@
 /* past_commands.c - the commands history and compact, and the command that undoes a delete. */
 #include "session.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/client.h>
+#include <holdfast/command_line.h>
+#include <holdfast/connect.h>
+#include <holdfast/text.h>
 #include <holdfast/when.h>
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <unistd.h>
 
 /* The oldest readable revision that a result names, with its time. */

@@ -1,6 +1,14 @@
 /* reload_command.c - holdfast reload: every node reads its options, certificates and keys again. */
 #include "session.h"
 
+#include <holdfast/client.h>
+#include <holdfast/command_line.h>
+#include <holdfast/json_tree.h>
+
+#include <cjson/cJSON.h>
+#include <stdio.h>
+#include <string.h>
+
 static void print_response(const char *address, const cJSON *response)
 {
     const struct {

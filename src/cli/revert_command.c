@@ -2,7 +2,12 @@
  * condition that the keys have not changed meanwhile. */
 #include "session.h"
 
+#include <holdfast/client.h>
+#include <holdfast/command_line.h>
+#include <holdfast/text.h>
+
 #include <inttypes.h>
+#include <stdio.h>
 
 enum {
     CHANGED_SHOWN_MAX = 10,       /* keys that are put, and that are deleted */

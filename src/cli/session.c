@@ -1,6 +1,9 @@
 /* session.c - runs a command: from the command line in a session of its own, or in the shell's. */
 #include "session.h"
 
+#include <stdio.h>
+#include <string.h>
+
 const struct client_command *client_command_find(const struct client_command *commands,
                                                  const char *name)
 {

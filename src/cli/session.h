@@ -3,10 +3,14 @@
 #ifndef CLI_SESSION_H
 #define CLI_SESSION_H
 
+#include <holdfast/client.h>
+#include <holdfast/command_line.h>
 #include <holdfast/connect.h>
-#include <holdfast/json_tree.h>
 #include <holdfast/progress.h>
-#include <holdfast/text.h>
+#include <holdfast/values.h>
+
+#include <cjson/cJSON.h>
+#include <stdio.h>
 
 /* ---- client_flags.c */
 

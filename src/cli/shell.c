@@ -2,11 +2,16 @@
  * script on standard input. */
 #include "session.h"
 
+#include <holdfast/client.h>
+#include <holdfast/command_line.h>
 #include <holdfast/secret_file.h>
+#include <holdfast/values.h>
 
 #include <editline/readline.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <termios.h>
 #include <unistd.h>

@@ -1,6 +1,11 @@
 /* split_words.c - splits a line of the shell or of a batch into words. */
 #include "session.h"
 
+#include <holdfast/values.h>
+
+#include <stdio.h>
+#include <string.h>
+
 /* Copies the rest of a quoted part; returns the position after the closing quote, NULL if none. */
 static const char *copy_quoted(const char *in, char **out)
 {

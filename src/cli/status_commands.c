@@ -2,6 +2,17 @@
  * leader and the members), stats and health. */
 #include "session.h"
 
+#include <holdfast/client.h>
+#include <holdfast/command_line.h>
+#include <holdfast/connect.h>
+#include <holdfast/json_tree.h>
+#include <holdfast/limits.h>
+#include <holdfast/progress.h>
+
+#include <cjson/cJSON.h>
+#include <stdio.h>
+#include <string.h>
+
 enum { NODE_TIMEOUT_MS = 1500 }; /* timeout for one unresponsive node */
 
 /* ---- status: one line for each node */

@@ -1,6 +1,14 @@
 /* upgrade_command.c - holdfast upgrade: shows how far an upgrade is, and finalizes it. */
 #include "session.h"
 
+#include <holdfast/client.h>
+#include <holdfast/command_line.h>
+#include <holdfast/json_tree.h>
+
+#include <cjson/cJSON.h>
+#include <stdio.h>
+#include <string.h>
+
 /* Only each node itself knows its release. */
 static void add_programs(struct session *session, cJSON *members)
 {

@@ -2,8 +2,15 @@
 #include "session.h"
 
 #include <holdfast/base64.h>
+#include <holdfast/blob.h>
+#include <holdfast/client.h>
+#include <holdfast/command_line.h>
+#include <holdfast/json_tree.h>
+#include <holdfast/text.h>
 
+#include <cjson/cJSON.h>
 #include <inttypes.h>
+#include <stdio.h>
 
 enum { USAGE_TIMEOUT_MS = 60 * 1000 };
 

@@ -2,7 +2,11 @@
  * JSON for programs. */
 #include "session.h"
 
+#include <holdfast/client.h>
+#include <holdfast/command_line.h>
+
 #include <inttypes.h>
+#include <stdio.h>
 #include <unistd.h>
 
 struct printing {

@@ -3,10 +3,13 @@
 #include "internal.h"
 
 #include <holdfast/base64.h>
+#include <holdfast/blob.h>
+#include <holdfast/client.h>
 
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistr.h>
 
 void buffer_free(struct buffer *buffer)

@@ -7,9 +7,11 @@
 #include "internal.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/client.h>
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <strings.h>
 
 struct sending {

@@ -2,8 +2,11 @@
  * idle connections that its threads share. */
 #include "internal.h"
 
+#include <holdfast/client.h>
+
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 static pthread_once_t curl_once = PTHREAD_ONCE_INIT;
 static bool handles_forks;

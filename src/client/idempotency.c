@@ -4,7 +4,10 @@
  * copy that is still in flight must find the key. */
 #include "internal.h"
 
+#include <holdfast/client.h>
+
 #include <stdio.h>
+#include <string.h>
 
 enum {
     /* The first attempt asks for the call's timeout plus this margin, since a short-lived process

@@ -5,6 +5,7 @@
 
 #include <holdfast/client.h>
 
+#include <cjson/cJSON.h>
 #include <curl/curl.h>
 #include <pthread.h>
 

@@ -9,12 +9,15 @@
 #include "internal.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/client.h>
 #include <holdfast/json_tree.h>
 
+#include <cjson/cJSON.h>
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum {
     TTL_MS = 15 * 1000,

@@ -4,7 +4,10 @@
  * a response is untrusted, so nodes_accept decides which of them may be sent anything. */
 #include "internal.h"
 
+#include <holdfast/client.h>
+
 #include <stdio.h>
+#include <string.h>
 
 struct url {
     bool https;

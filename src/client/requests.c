@@ -2,10 +2,13 @@
  * response. */
 #include "internal.h"
 
+#include <holdfast/client.h>
 #include <holdfast/json_tree.h>
 
+#include <cjson/cJSON.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 /* ---- what the calls share */
 

@@ -5,9 +5,12 @@
  * It also caches addresses for a minute, in which a node that has moved cannot be reached. */
 #include "internal.h"
 
+#include <holdfast/client.h>
+
 #include <arpa/inet.h>
 #include <netdb.h>
 #include <stdio.h>
+#include <string.h>
 
 /* "host:port" of a node's URL. */
 static const char *authority_of(const char *node)

@@ -3,9 +3,13 @@
 #include "internal.h"
 
 #include <holdfast/base64.h>
+#include <holdfast/blob.h>
+#include <holdfast/client.h>
 #include <holdfast/json_tree.h>
 
+#include <cjson/cJSON.h>
 #include <stdio.h>
+#include <string.h>
 
 struct cJSON *response_parse(const struct buffer *body)
 {

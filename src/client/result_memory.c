@@ -1,9 +1,12 @@
 /* result_memory.c - a result owns everything it points to, in chunks freed together. */
 #include "internal.h"
 
+#include <holdfast/client.h>
+
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 struct chunk {
     struct chunk *next;

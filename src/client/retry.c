@@ -6,9 +6,12 @@
  * So a node that has not served lately is first asked whether it is ready, if there are others. */
 #include "internal.h"
 
+#include <holdfast/client.h>
+
 #include <cjson/cJSON.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 struct call {
     struct holdfast *db;

@@ -3,9 +3,12 @@
  * curl's messages are OpenSSL's.  Here they become one that says what would be right. */
 #include "internal.h"
 
+#include <holdfast/client.h>
+
 #include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 bool token_is_valid(const char *token)

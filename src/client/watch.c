@@ -4,9 +4,12 @@
  * line; when that ends with a transient error, the next request goes to another node. */
 #include "internal.h"
 
+#include <holdfast/client.h>
 #include <holdfast/json_tree.h>
 
+#include <cjson/cJSON.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum { PAUSE_MS = 20, HEARTBEAT_MS = 15 * 1000, HEARTBEAT_MAX_MS = SILENCE_MAX_S * 1000 / 2 };
 

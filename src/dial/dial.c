@@ -9,6 +9,7 @@
  * the second name server. */
 #include "dial.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/http.h>
 #include <holdfast/lookup.h>
 #include <holdfast/panic.h>

@@ -6,10 +6,17 @@
  * report the end of the input before the last bytes, and evhttp would drop a complete request. */
 #include "connection.h"
 
+#include "evhttp_internals.h"
+#include "stranger_queue.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/budget.h>
+#include <holdfast/http.h>
 #include <holdfast/log.h>
 #include <holdfast/overload.h>
 #include <holdfast/panic.h>
 #include <holdfast/tcp.h>
+#include <holdfast/tls.h>
 
 #include <errno.h>
 #include <netinet/tcp.h>

@@ -1,4 +1,5 @@
 /* direct_write.c - adds to a connection's output, and sends it without waiting for the loop. */
+#include <holdfast/blob.h>
 #include <holdfast/http.h>
 #include <holdfast/panic.h>
 #include <holdfast/tls.h>

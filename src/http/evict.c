@@ -7,6 +7,8 @@
 
 #include "connection.h"
 
+#include <holdfast/budget.h>
+#include <holdfast/http.h>
 #include <holdfast/memory_limit.h>
 #include <holdfast/overload.h>
 

@@ -8,6 +8,10 @@
 #include "connection.h"
 #include "request/input_filter.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/http.h>
+#include <holdfast/tls.h>
+
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>

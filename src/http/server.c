@@ -1,16 +1,28 @@
 /* server.c - the HTTP server: creation, listening, and passing requests to the handler. */
 #include "connection.h"
+#include "evhttp_internals.h"
 #include "evict.h"
 #include "first_byte.h"
 #include "grpc/h2.h"
+#include "listen.h"
+#include "request/guard.h"
 #include "request/request.h"
 #include "response/reply.h"
+#include "response/response.h"
+#include "server_state.h"
+#include "stranger_queue.h"
 #include "timeouts.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/budget.h>
+#include <holdfast/err.h>
+#include <holdfast/http.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
+#include <holdfast/tls.h>
 
 #include <stdlib.h>
+#include <string.h>
 
 enum { IO_SIZE = 64 * 1024, IO_SIZE_LARGE = 1024 * 1024 };
 _Static_assert((int)IO_SIZE >= (int)TLS_RECORD_MAX, "tls_read fills the read buffer");

@@ -8,10 +8,13 @@
 #include "connection.h"
 #include "evict.h"
 #include "grpc/h2.h"
+#include "request/guard.h"
 #include "response/response.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/http.h>
 #include <holdfast/tcp.h>
+#include <holdfast/tls.h>
 
 #include <netinet/tcp.h>
 #include <poll.h>

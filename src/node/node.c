@@ -45,7 +45,7 @@
 #include "timeouts.h"
 
 #include <holdfast/arithmetic.h>
-#include <holdfast/limits.h>
+#include <holdfast/blob.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
 

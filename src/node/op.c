@@ -1,8 +1,6 @@
 /* op.c - the memory that an op owns: how results are copied into it, and released. */
 #include <holdfast/op.h>
 
-#include <holdfast/kv.h>
-
 #include <stdlib.h>
 #include <string.h>
 

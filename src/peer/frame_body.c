@@ -3,12 +3,16 @@
 #include "frame_body.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/cluster_version.h>
+#include <holdfast/err.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
 #include <holdfast/tls.h>
+#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 enum {
     LOG_INTERVAL_MS = 10 * 1000,

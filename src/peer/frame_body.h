@@ -8,8 +8,11 @@
 #include "frame_queue.h"
 #include "own_claim.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/http.h>
+#include <holdfast/limits.h>
 #include <holdfast/peer.h>
+#include <holdfast/raft.h>
 
 #include <bsd/sys/queue.h>
 #include <event2/buffer.h>

@@ -1,7 +1,11 @@
 /* greeting.c - the text of greetings, and of the responses to them. */
 #include "greeting.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/peer.h>
 #include <holdfast/text.h>
+#include <holdfast/wire.h>
 
 #include <stdio.h>
 #include <string.h>

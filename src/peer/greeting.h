@@ -3,10 +3,13 @@
 #ifndef PEER_GREETING_H
 #define PEER_GREETING_H
 
+#include "claim.h"
 #include "frame_body.h"
 #include "incumbent.h"
 
 #include <holdfast/http_client.h>
+#include <holdfast/limits.h>
+#include <holdfast/raft.h>
 
 /* The variable parts, and enough for the names of all headers and the fixed values. */
 enum { GREETING_HEADERS_MAX = ADDRESS_MAX + 2 * CLAIM_TEXT_SIZE + 384 };

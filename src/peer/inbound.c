@@ -7,20 +7,32 @@
  * connection goes to the link to that peer. */
 #include "inbound.h"
 
+#include "claim.h"
 #include "greeting.h"
+#include "incumbent.h"
+#include "outbound_link.h"
+#include "own_claim.h"
 
 #include <holdfast/address.h>
+#include <holdfast/blob.h>
 #include <holdfast/clock.h>
+#include <holdfast/err.h>
+#include <holdfast/http_client.h>
+#include <holdfast/limits.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
+#include <holdfast/peer.h>
+#include <holdfast/raft.h>
 #include <holdfast/text.h>
 #include <holdfast/tls.h>
+#include <holdfast/wire.h>
 
 #include <endian.h>
 #include <event2/bufferevent.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <strings.h>
 
 enum { ANSWERS_PER_TIMEOUT = 8 }; /* while bytes arrive */

@@ -2,6 +2,7 @@
 #ifndef PEER_INBOUND_H
 #define PEER_INBOUND_H
 
+#include "frame_body.h"
 #include "peer_table.h"
 
 #include <holdfast/http.h>

@@ -19,6 +19,8 @@
 
 #include "claim.h"
 
+#include <holdfast/raft.h>
+
 struct incumbent {
     uint64_t process;             /* 0: no process has been accepted yet */
     raft_incarnation incarnation; /* of its data directory */

@@ -12,19 +12,22 @@
  * the peer has opened is replaced in the same way, as soon as the peer's address answers. */
 #include "outbound_link.h"
 
+#include "claim.h"
 #include "greeting.h"
+#include "own_claim.h"
 
 #include <holdfast/clock.h>
-#include <holdfast/http.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
 #include <holdfast/tls.h>
+#include <holdfast/wire.h>
 
 #include <endian.h>
 #include <event2/bufferevent.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/socket.h>
 
 enum {

@@ -11,10 +11,16 @@
 #define PEER_OUTBOUND_LINK_H
 
 #include "frame_body.h"
+#include "frame_queue.h"
 #include "incumbent.h"
 #include "path_check.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/http.h>
 #include <holdfast/http_client.h>
+#include <holdfast/limits.h>
+#include <holdfast/peer.h>
+#include <holdfast/raft.h>
 
 struct bufferevent;
 

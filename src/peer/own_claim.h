@@ -6,6 +6,7 @@
 #include "claim.h"
 
 #include <holdfast/peer.h>
+#include <holdfast/raft.h>
 
 struct own_claim {
     uint64_t process; /* the random number of this process; never 0 */

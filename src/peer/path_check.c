@@ -4,6 +4,7 @@
 
 #include "frame_body.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/clock.h>
 #include <holdfast/log.h>
 

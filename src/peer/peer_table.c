@@ -3,13 +3,16 @@
 #include "peer_table.h"
 
 #include <holdfast/address.h>
+#include <holdfast/blob.h>
 #include <holdfast/http.h>
+#include <holdfast/http_client.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 struct peer_links *peer_table_find(const struct peer_table *peers, raft_id id)
 {

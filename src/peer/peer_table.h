@@ -2,7 +2,12 @@
 #ifndef PEER_PEER_TABLE_H
 #define PEER_PEER_TABLE_H
 
+#include "frame_body.h"
 #include "outbound_link.h"
+
+#include <holdfast/limits.h>
+#include <holdfast/peer.h>
+#include <holdfast/raft.h>
 
 /* This node calls a peer back (inbound.c). */
 struct peer_call {

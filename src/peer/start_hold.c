@@ -1,7 +1,11 @@
 /* start_hold.c - decides when a new process may begin to send frames. */
 #include "start_hold.h"
 
+#include "outbound_link.h"
+
 #include <holdfast/clock.h>
+#include <holdfast/http_client.h>
+#include <holdfast/peer.h>
 
 enum {
     /* Time for one round trip to a member on another continent.  A start is delayed this long if a

@@ -10,6 +10,7 @@
 #ifndef PEER_START_HOLD_H
 #define PEER_START_HOLD_H
 
+#include "frame_body.h"
 #include "peer_table.h"
 
 /* Sets `endpoint->own.may_send` once the hold is over, and until then keeps a timer for this check.

@@ -1,14 +1,25 @@
 /* transport.c - the peer links as a network (peer.h): a server for what peers send, a link to each
  * peer, and the end of the loop iteration, at which queued frames leave. */
 #include "transport.h"
-
+#include "frame_body.h"
 #include "inbound.h"
+#include "outbound_link.h"
+#include "own_claim.h"
+#include "path_check.h"
+#include "peer_table.h"
 #include "start_hold.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/clock.h>
+#include <holdfast/err.h>
+#include <holdfast/http.h>
+#include <holdfast/limits.h>
 #include <holdfast/log.h>
 #include <holdfast/memory_limit.h>
 #include <holdfast/panic.h>
+#include <holdfast/peer.h>
+#include <holdfast/raft.h>
+#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <stdio.h>

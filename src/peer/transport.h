@@ -2,9 +2,11 @@
 #ifndef PEER_TRANSPORT_H
 #define PEER_TRANSPORT_H
 
+#include "frame_body.h"
 #include "peer_table.h"
 
 #include <holdfast/http.h>
+#include <holdfast/peer.h>
 
 struct transport {
     struct network network; /* the first member */

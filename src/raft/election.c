@@ -1,6 +1,9 @@
 /* election.c - campaigning, and granting or refusing votes: §5.2, §5.4.1, PreVote (thesis 9.6) and
  * leader stickiness (thesis 4.2.3). */
 #include "raft_state.h"
+#include "raft_terms.h"
+
+#include <holdfast/raft.h>
 
 /* Learners and servers that are not members never campaign.  In a joint configuration "any server
  * from either configuration may serve as leader", §6.  A server that is being removed may be the

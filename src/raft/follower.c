@@ -1,6 +1,10 @@
 /* follower.c - what a follower does with its leader's appends and heartbeats: Figure 2,
  * AppendEntries RPC, Receiver implementation. */
 #include "raft_state.h"
+#include "raft_terms.h"
+
+#include <holdfast/panic.h>
+#include <holdfast/raft.h>
 
 /* "If AppendEntries RPC received from new leader: convert to follower", Figure 2, Candidates. */
 void follow(struct raft *r, raft_id leader)

@@ -1,6 +1,10 @@
 /* heartbeat.c - a leader's timers: heartbeats, their replies, and the check that a majority still
  * answers (thesis 6.2). */
+#include "progress.h"
 #include "raft_state.h"
+#include "raft_terms.h"
+
+#include <holdfast/raft.h>
 
 void heartbeat_all(struct raft *r, bool to_witnesses)
 {

@@ -4,6 +4,12 @@
  * committed it appends C_new.  Each step begins only when the one before is committed.  The latest
  * configuration in the log determines the next step, so any leader can continue the change. */
 #include "raft_state.h"
+#include "raft_terms.h"
+
+#include <holdfast/panic.h>
+#include <holdfast/raft.h>
+
+#include <string.h>
 
 /* ---- the configuration that each step leads to */
 

@@ -8,7 +8,10 @@
  *
  * docs/internals/RAFT.md, "Leases", says why a lease of a majority is enough while configurations
  * change. */
+#include "progress.h"
 #include "raft_state.h"
+
+#include <holdfast/raft.h>
 
 /* ---- a leader */
 

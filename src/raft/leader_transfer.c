@@ -1,6 +1,9 @@
 /* leader_transfer.c - leadership transfer (thesis 3.10): the leader stops accepting proposals,
  * brings the target up to date, and sends it TimeoutNow. */
+#include "progress.h"
 #include "raft_state.h"
+
+#include <holdfast/raft.h>
 
 /* The voter with the longest matching log; among equals the one that answered last.  In a joint
  * configuration a voter of the new one: the others leave, or become learners. */

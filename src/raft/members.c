@@ -4,9 +4,14 @@
  * "a server always uses the latest configuration in its log, regardless of whether the entry is
  * committed", §6; when a conflict erases that entry, the server returns to the one before.
  * joint_consensus.c replaces one by another. */
+#include "progress.h"
+#include "quorum.h"
 #include "raft_state.h"
 
-#include "quorum.h"
+#include <holdfast/panic.h>
+#include <holdfast/raft.h>
+
+#include <string.h>
 
 static bool member_is_valid(const struct raft_members *m, uint32_t i)
 {

@@ -3,7 +3,15 @@
  * Each kind of event is handled in its own file.  What is common to all steps is done here at
  * the end and nowhere else: noticing what must be stored, issuing the ticket, and deciding which
  * ticket each message waits for. */
+#include <holdfast/raft.h>
+
+#include "progress.h"
 #include "raft_state.h"
+#include "raft_terms.h"
+
+#include <holdfast/panic.h>
+
+#include <string.h>
 
 /* The most messages of one step: appends and a heartbeat to every server, one more append to the
  * server that answered, a reply or the message to itself, a transfer. */

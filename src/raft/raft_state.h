@@ -5,11 +5,10 @@
 #ifndef RAFT_RAFT_STATE_H
 #define RAFT_RAFT_STATE_H
 
-#include <holdfast/panic.h>
-#include <holdfast/raft.h>
-
 #include "progress.h"
 #include "raft_terms.h"
+
+#include <holdfast/raft.h>
 
 #include <string.h>
 

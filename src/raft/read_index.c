@@ -14,6 +14,10 @@
  * it shares a server with the majority that echoed.  If C were ahead, a successor of C' was
  * committed in this term or before, and L lacks it: that contradicts Leader Completeness. */
 #include "raft_state.h"
+#include "raft_terms.h"
+
+#include <holdfast/panic.h>
+#include <holdfast/raft.h>
 
 static struct pending_read *read_at(struct raft *r, uint32_t i)
 {

@@ -5,6 +5,9 @@
  * can have sent is refused before anything has changed. */
 #include "raft_state.h"
 
+#include <holdfast/panic.h>
+#include <holdfast/raft.h>
+
 static bool is_position(raft_index index, raft_term term, raft_term highest)
 {
     return index <= RAFT_NUMBER_MAX && (index == 0) == (term == 0) && term <= highest;

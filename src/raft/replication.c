@@ -1,6 +1,11 @@
 /* replication.c - sends a leader's log to its followers, and derives the commit index from their
  * replies (§5.3, §5.4.2). */
+#include "progress.h"
 #include "raft_state.h"
+#include "raft_terms.h"
+
+#include <holdfast/panic.h>
+#include <holdfast/raft.h>
 
 /* ---- sending */
 

@@ -1,6 +1,11 @@
 /* role.c - the four roles and every change between them; nothing else changes term or role. */
 #include "raft_state.h"
 
+#include <holdfast/panic.h>
+#include <holdfast/raft.h>
+
+#include <string.h>
+
 static uint32_t granted_count(const struct raft *r)
 {
     enum grant grant = r->role == RAFT_PRECANDIDATE ? GRANT_PRE_VOTE : GRANT_VOTE;

@@ -4,7 +4,12 @@
  * The core never sees a snapshot.  A leader offers one; the follower's driver fetches it and
  * reports when it is complete.  So lost, repeated or late chunks do not matter here, and appends,
  * votes and elections continue meanwhile (B57). */
+#include "progress.h"
 #include "raft_state.h"
+#include "raft_terms.h"
+
+#include <holdfast/panic.h>
+#include <holdfast/raft.h>
 
 /* ---- compaction */
 

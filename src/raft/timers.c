@@ -5,6 +5,8 @@
  * longer.  No promise depends on these times (docs/internals/RAFT.md, "Timeouts"). */
 #include "raft_state.h"
 
+#include <holdfast/raft.h>
+
 enum { LATENCIES_MIN = 2, LATENCIES_MAX = 4 }; /* the range of a stretched timeout */
 
 static raft_msec at_least(raft_msec floor_ms, raft_msec ms)

@@ -3,7 +3,11 @@
  * To Raft, a witness is a follower that receives a whole prefix of the leader's log at once, keeps
  * only its last position, the mark, and never campaigns.  So quorums and the proof of §5.4.3 stay
  * as they are.  Rule 1, its vote, is in election.c. */
+#include "progress.h"
 #include "raft_state.h"
+#include "raft_terms.h"
+
+#include <holdfast/raft.h>
 
 /* ---- the witness */
 

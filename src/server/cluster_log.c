@@ -1,13 +1,24 @@
 /* cluster_log.c - logs the state of the cluster: the leader, a lost majority, the progress of a
  * learner.  Also reports to the service manager whether the node can serve.  Only observes. */
+#include "loop.h"
 #include "process.h"
 #include "supervisor.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/clock.h>
+#include <holdfast/limits.h>
+#include <holdfast/log.h>
+#include <holdfast/node.h>
+#include <holdfast/obstacle.h>
+#include <holdfast/options.h>
+#include <holdfast/peer.h>
+#include <holdfast/raft.h>
 #include <holdfast/text.h>
+#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum {
     CHECK_MS = 200,

@@ -9,10 +9,17 @@
  * as usual: it may be a bug, whose core dump matters. */
 #include "process.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/clock.h>
+#include <holdfast/log.h>
+#include <holdfast/panic.h>
+#include <holdfast/server.h>
+#include <holdfast/storage.h>
 
 #include <errno.h>
 #include <signal.h>
+#include <stdio.h>
+#include <string.h>
 #include <sys/auxv.h>
 #include <sys/prctl.h>
 #include <unistd.h>

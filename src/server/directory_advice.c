@@ -4,12 +4,20 @@
  * when it is repeated, because its target exists. */
 #include "process.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/clock.h>
+#include <holdfast/limits.h>
+#include <holdfast/options.h>
+#include <holdfast/panic.h>
 #include <holdfast/readonly.h>
+#include <holdfast/server.h>
 #include <holdfast/text.h>
+#include <holdfast/values.h>
 
 #include <inttypes.h>
 #include <libgen.h>
+#include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 void server_print_word(FILE *out, const char *word)

@@ -3,9 +3,14 @@
  * Only the names in the table count, because other programs set ETCD_ variables too: Kubernetes
  * gives each pod ETCD_PORT and ETCD_SERVICE_HOST if a service is named etcd. */
 #include <holdfast/etcd_settings.h>
+
+#include <holdfast/command_line.h>
+#include <holdfast/log.h>
 #include <holdfast/options.h>
 
 #include <ctype.h>
+#include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 /* docs/ETCD.md has the same table. */

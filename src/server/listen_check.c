@@ -5,6 +5,14 @@
 #include "supervisor.h"
 
 #include <holdfast/address.h>
+#include <holdfast/err.h>
+#include <holdfast/http.h>
+#include <holdfast/log.h>
+#include <holdfast/options.h>
+#include <holdfast/values.h>
+
+#include <stdio.h>
+#include <string.h>
 
 static enum err can_listen(const char *kind, const char *address, const char *listen, char *why)
 {

@@ -2,11 +2,15 @@
  * it would serve no data, and a cluster would refuse it for good. */
 #include "process.h"
 
+#include <holdfast/values.h>
+
 #include <fcntl.h>
 #include <libgen.h>
 #include <limits.h>
 #include <mntent.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 

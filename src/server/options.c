@@ -1,15 +1,19 @@
 /* options.c - loads and validates the server's options.  Precedence, highest first: flags,
  * environment, configuration file, defaults. */
+#include <holdfast/options.h>
+
 #include <holdfast/address.h>
+#include <holdfast/blob.h>
 #include <holdfast/cgroup.h>
 #include <holdfast/etcd_settings.h>
-#include <holdfast/options.h>
 #include <holdfast/settings.h>
 #include <holdfast/tls.h>
 
 #include <ctype.h>
 #include <sched.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
 

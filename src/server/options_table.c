@@ -1,10 +1,14 @@
 /* options_table.c - the options of the server: their names, what they take, and their defaults. */
 #include <holdfast/address.h>
+#include <holdfast/command_line.h>
+#include <holdfast/limits.h>
 #include <holdfast/memory_limit.h>
 #include <holdfast/options.h>
 #include <holdfast/tls.h>
+#include <holdfast/values.h>
 
 #include <arpa/inet.h>
+#include <string.h>
 
 /* ---- values that only the server takes */
 

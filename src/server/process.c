@@ -3,21 +3,45 @@
 #include "process.h"
 #include "bootstrap/former_data.h"
 #include "bootstrap/survivor_notice.h"
+#include "loop.h"
 #include "stand_in.h"
 #include "supervisor.h"
 
 #include <holdfast/address.h>
+#include <holdfast/admission.h>
+#include <holdfast/api.h>
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
 #include <holdfast/clock.h>
+#include <holdfast/command_line.h>
+#include <holdfast/descriptors.h>
+#include <holdfast/err.h>
 #include <holdfast/etcd_settings.h>
+#include <holdfast/http.h>
+#include <holdfast/limits.h>
+#include <holdfast/log.h>
 #include <holdfast/memory_limit.h>
+#include <holdfast/node.h>
+#include <holdfast/op.h>
+#include <holdfast/options.h>
+#include <holdfast/panic.h>
+#include <holdfast/peer.h>
+#include <holdfast/raft.h>
+#include <holdfast/server.h>
+#include <holdfast/storage.h>
 #include <holdfast/text.h>
 #include <holdfast/tls.h>
+#include <holdfast/trace.h>
+#include <holdfast/values.h>
+#include <holdfast/wire.h>
 
 #include <errno.h>
 #include <event2/event.h>
 #include <inttypes.h>
 #include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 #include <unistd.h>
 

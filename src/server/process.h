@@ -4,9 +4,20 @@
 
 #include "loop.h"
 
+#include <holdfast/admission.h>
 #include <holdfast/api.h>
 #include <holdfast/descriptors.h>
-#include <holdfast/server.h>
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
+#include <holdfast/node.h>
+#include <holdfast/op.h>
+#include <holdfast/options.h>
+#include <holdfast/peer.h>
+#include <holdfast/raft.h>
+#include <holdfast/storage.h>
+#include <holdfast/trace.h>
+
+#include <stdio.h>
 
 enum { DATA_PATH_MAX = OPTION_PATH_MAX + NODE_NAME_MAX + 2, ASIDE_PATH_MAX = DATA_PATH_MAX + 32 };
 

@@ -4,6 +4,7 @@
  * forgotten when a backup is started on another machine.  Each node therefore records in its state
  * which of them it requires, and the record travels with backups.  The first start after a restore
  * or recovery must have the same protections, or --insecure. */
+#include <holdfast/options.h>
 #include <holdfast/server.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/values.h>

@@ -8,8 +8,14 @@
 #include "stand_in.h"
 #include "supervisor.h"
 
+#include <holdfast/command_line.h>
+#include <holdfast/log.h>
+#include <holdfast/panic.h>
+#include <holdfast/server.h>
+
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
 static int start_anew(const struct process *process)
 {

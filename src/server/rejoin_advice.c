@@ -2,10 +2,23 @@
  * data directory aside and repeat the node's flags, except those for bootstrapping and joining. */
 #include "process.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/command_line.h>
+#include <holdfast/limits.h>
+#include <holdfast/log.h>
+#include <holdfast/node.h>
+#include <holdfast/options.h>
+#include <holdfast/panic.h>
+#include <holdfast/peer.h>
+#include <holdfast/server.h>
+#include <holdfast/storage.h>
 #include <holdfast/text.h>
+#include <holdfast/values.h>
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 /* As server_stored_peers; if none are known, those of the flags. */
 static void list_others(const struct process *process, char out[PEER_LIST_MAX])

@@ -2,9 +2,19 @@
  * as at its start, with the same precedence.  Those marked OPTION_LIVE take effect immediately. */
 #include "process.h"
 
+#include <holdfast/admission.h>
+#include <holdfast/api.h>
+#include <holdfast/blob.h>
+#include <holdfast/command_line.h>
+#include <holdfast/log.h>
+#include <holdfast/node.h>
+#include <holdfast/options.h>
 #include <holdfast/text.h>
+#include <holdfast/values.h>
 
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 static bool is_same(const struct flag *flag, const struct options *a, const struct options *b)
 {

@@ -3,6 +3,7 @@
 
 #include "supervisor.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/clock.h>
 #include <holdfast/err.h>
 #include <holdfast/http.h>

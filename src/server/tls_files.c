@@ -1,12 +1,19 @@
 /* tls_files.c - the certificates and keys of this node: read at the start, and again when their
  * files change or on SIGHUP. */
+#include "loop.h"
 #include "process.h"
 
 #include <holdfast/address.h>
+#include <holdfast/api.h>
 #include <holdfast/clock.h>
+#include <holdfast/limits.h>
+#include <holdfast/log.h>
+#include <holdfast/options.h>
 #include <holdfast/text.h>
 #include <holdfast/tls.h>
+#include <holdfast/values.h>
 
+#include <stdio.h>
 #include <time.h>
 
 enum { CHECK_MS = 5000, WARN_AGAIN_MS = 24 * 60 * 60 * 1000, DAY_S = 24 * 60 * 60 };

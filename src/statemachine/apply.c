@@ -3,7 +3,17 @@
  * A program, the end of a lease, and a configuration that changes the charge may take several
  * calls; every other entry takes one. Permissions and retries are checked once, before the first
  * part. */
+#include "mvcc/mvcc.h"
+#include "mvcc/tables.h"
+#include "statemachine_private.h"
 #include "txn/program.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/panic.h>
+#include <holdfast/raft.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/wire.h>
 
 /* Each call decodes the whole command again, and the first also authorizes each step.  This is
  * charged after the call's work, so that the smallest budget still makes progress. */

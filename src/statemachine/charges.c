@@ -8,9 +8,19 @@
  * key, and the claim that a worker takes on a job before it deletes that job.  These writes may
  * exceed the limits by an *overdraft*.  Every overdraft is bounded by space that the members keep
  * in reserve, because a member whose file is really full could not apply any delete. */
+#include "mvcc/mvcc.h"
+#include "mvcc/rows.h"
 #include "statemachine_private.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
+#include <holdfast/wire.h>
 
 enum {
     /* Any stored result may exceed the charge limit by this much.  The fixed overdrafts come out of

@@ -13,12 +13,23 @@
  *
  * The first line gives the entry that it came from, and whether it is joint (or bootstrapping:
  * no entry yet).  The cluster version and the timeline outlast a restore. */
+#include "mvcc/tables.h"
 #include "statemachine_private.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/cluster_version.h>
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
+#include <holdfast/panic.h>
+#include <holdfast/raft.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
 #include <holdfast/text.h>
+#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 static const char ROW[] = "configuration", ROW_FIRST[] = "initial_configuration",
                   ROW_REMOVED[] = "removed", ROW_TIMELINE[] = "timeline";

@@ -9,9 +9,19 @@
  *
  * The state may be flushed while an entry is half applied.  So idempotency_find changes nothing;
  * idempotency_applied makes all changes, once the entry is complete. */
+#include "mvcc/mvcc.h"
+#include "mvcc/tables.h"
 #include "statemachine_private.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/budget.h>
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
+#include <holdfast/panic.h>
+#include <holdfast/raft.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
+#include <holdfast/wire.h>
 
 #include <stdlib.h>
 

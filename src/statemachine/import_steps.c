@@ -2,7 +2,17 @@
  *
  * Between IMPORT_BEGIN and IMPORT_FINISH only the steps of one session change keys and leases.  A
  * step is checked before it changes anything, and is small enough to be applied at once. */
+#include "mvcc/mvcc.h"
+#include "mvcc/rows.h"
+#include "mvcc/tables.h"
 #include "statemachine_private.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,6 +1,20 @@
 /* key_reads.c - the public face of src/statemachine/mvcc.  Results are copies, so the read of the
  * store ends with each call, or batch of calls. */
+#include "mvcc/mvcc.h"
+#include "mvcc/tables.h"
 #include "statemachine_private.h"
+
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
+#include <holdfast/panic.h>
+#include <holdfast/raft.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
+#include <holdfast/when.h>
+#include <holdfast/wire.h>
 
 static enum err end_read(struct statemachine *sm, enum err err)
 {

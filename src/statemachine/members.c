@@ -2,7 +2,19 @@
  *
  * Few and small, so all are kept in memory and as rows in TABLE_MEMBERS, whose value is the
  * announcing command from the log. */
+#include "mvcc/tables.h"
 #include "statemachine_private.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
+#include <holdfast/panic.h>
+#include <holdfast/raft.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
+#include <holdfast/wire.h>
+
+#include <string.h>
 
 enum { MEMBER_KEY_SIZE = 8 };
 

@@ -9,9 +9,15 @@
  *
  * The time is that of a log entry, so all nodes agree.  After `restore` it is the first leader's
  * first entry, and a row of `meta` asks for the jump.  After `recover` it is a COMMAND_JUMP. */
+#include "mvcc/mvcc.h"
+#include "mvcc/rows.h"
+#include "mvcc/tables.h"
 #include "statemachine_private.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
+#include <holdfast/statemachine.h>
 
 #define EPOCH_MS 1767225600000ULL /* 2026-01-01T00:00:00Z */
 enum { REVISIONS_PER_MS = 100, STEP_WITHOUT_CLOCK = 1000 * 1000 * 1000 };

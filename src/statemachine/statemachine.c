@@ -2,13 +2,20 @@
  *
  * The meta rows go with every batch, in the same transaction as the changes of the entries up to
  * the applied index that they record: never one without the other. */
-#include "txn/program.h"
+#include <holdfast/statemachine.h>
 
+#include "mvcc/mvcc.h"
+#include "mvcc/tables.h"
+#include "mvcc/write_buffer.h"
+#include "statemachine_private.h"
+
+#include <holdfast/panic.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 /* ---- meta: readable text; numbers are decimal, the digest is hexadecimal */
 

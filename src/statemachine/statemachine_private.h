@@ -10,9 +10,16 @@
 #define STATEMACHINE_STATEMACHINE_PRIVATE_H
 
 #include "mvcc/mvcc.h"
+#include "mvcc/rows.h"
 
-#include <holdfast/panic.h>
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
+#include <holdfast/raft.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
+#include <holdfast/wire.h>
 
 #include <endian.h>
 

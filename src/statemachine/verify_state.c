@@ -7,7 +7,18 @@
  * position, and each link or index row subtracts that of its target.  If nothing remains, every
  * change is the target of exactly one link.  Links only lead backward, and a key has one index row.
  * So the changes of a key form one chain, in order. */
+#include "mvcc/mvcc.h"
+#include "mvcc/rows.h"
+#include "mvcc/tables.h"
 #include "statemachine_private.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
+#include <holdfast/wire.h>
 
 struct check {
     struct statemachine *sm;

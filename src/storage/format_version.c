@@ -1,8 +1,12 @@
 /* format_version.c - compares the versions in a file with those of this program (formats.h), and
  * says which program can read the file if this one cannot. */
 #include "format_version.h"
+
 #include "lmdb/lmdb_env.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/cluster_version.h>
+#include <holdfast/formats.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>

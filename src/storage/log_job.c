@@ -1,4 +1,5 @@
 /* log_job.c - allocates and frees log jobs.  A job holds a reference to each of its entries. */
+#include <holdfast/blob.h>
 #include <holdfast/storage.h>
 
 #include <stdlib.h>

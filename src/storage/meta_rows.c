@@ -2,12 +2,15 @@
  * `meta`, so that mdb_dump shows them readably. */
 #include "meta_rows.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/formats.h>
 #include <holdfast/hex.h>
+#include <holdfast/mark_row.h>
 #include <holdfast/panic.h>
-#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 void meta_put_text(struct meta_put *row, const char *key, const char *text)
 {

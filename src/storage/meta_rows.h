@@ -2,8 +2,9 @@
 #ifndef STORAGE_META_ROWS_H
 #define STORAGE_META_ROWS_H
 
-#include <holdfast/mark_row.h>
+#include <holdfast/raft.h>
 #include <holdfast/storage.h>
+#include <holdfast/wire.h>
 
 /* Present after a restore or recovery: the cluster id does not derive from the initial members. */
 #define META_ORIGIN "origin"

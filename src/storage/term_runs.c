@@ -2,6 +2,8 @@
  * so two entries of one term have only that term between them. */
 #include "term_runs.h"
 
+#include <holdfast/blob.h>
+
 #include <stdlib.h>
 
 static void push(struct log_boot *out, raft_index first, raft_term term)

@@ -5,6 +5,8 @@
 #ifndef STORAGE_TERM_RUNS_H
 #define STORAGE_TERM_RUNS_H
 
+#include <holdfast/err.h>
+#include <holdfast/raft.h>
 #include <holdfast/storage.h>
 
 typedef enum err term_at_fn(void *arg, raft_index index, raft_term *term);

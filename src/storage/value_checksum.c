@@ -3,9 +3,11 @@
 #include "value_checksum.h"
 
 #include <holdfast/panic.h>
+#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 size_t value_overhead(enum state_table table)
 {

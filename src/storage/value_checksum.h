@@ -2,6 +2,8 @@
 #ifndef STORAGE_VALUE_CHECKSUM_H
 #define STORAGE_VALUE_CHECKSUM_H
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
 #include <holdfast/storage.h>
 
 /* In `meta`, which is for people to read, it is text: " #" and 16 hexadecimal digits. */

@@ -4,6 +4,7 @@
  * queues need no bound of their own, because proposals and the write buffer are bounded. */
 #include "writer_thread.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/panic.h>
 #include <holdfast/thread.h>
 

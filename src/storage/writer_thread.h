@@ -3,6 +3,7 @@
 #ifndef STORAGE_WRITER_THREAD_H
 #define STORAGE_WRITER_THREAD_H
 
+#include <holdfast/job_queue.h>
 #include <holdfast/storage.h>
 
 #include <stdatomic.h>

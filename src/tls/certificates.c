@@ -4,6 +4,7 @@
 #include <holdfast/blob.h>
 #include <holdfast/file_user.h>
 #include <holdfast/secret_file.h>
+#include <holdfast/tls.h>
 #include <holdfast/values.h>
 
 #include <openssl/err.h>

@@ -6,13 +6,16 @@
 #include "tls_private.h"
 
 #include <holdfast/base64.h>
+#include <holdfast/blob.h>
 #include <holdfast/panic.h>
 #include <holdfast/secret_file.h>
+#include <holdfast/tls.h>
 #include <holdfast/values.h>
 
 #include <openssl/evp.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum { KEYS_MAX = 2, SECRET_SIZE = 32, NAME_SIZE = 8, FILE_MAX = 4096 };
 

@@ -6,6 +6,7 @@
  * vetoes ciphers and groups instead of setting lists of them. */
 #include "tls_private.h"
 
+#include <holdfast/tls.h>
 #include <holdfast/values.h>
 
 #include <openssl/err.h>

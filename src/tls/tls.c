@@ -1,6 +1,7 @@
 /* tls.c - builds TLS contexts from files, and rebuilds them when the files change. */
-#include "tls_private.h"
+#include <holdfast/tls.h>
 
+#include "tls_private.h"
 #include "tls_state.h"
 
 #include <holdfast/blob.h>
@@ -8,6 +9,7 @@
 #include <holdfast/values.h>
 
 #include <stdlib.h>
+#include <string.h>
 
 /* ---- the files */
 

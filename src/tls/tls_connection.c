@@ -9,10 +9,11 @@
  * arrive, and could report the end of the input before the last bytes.  The server calls tls_read
  * instead, at a time of its choice. */
 #include "tls_private.h"
-
 #include "tls_state.h"
 
+#include <holdfast/limits.h>
 #include <holdfast/panic.h>
+#include <holdfast/tls.h>
 
 #include <arpa/inet.h>
 #include <event2/buffer.h>

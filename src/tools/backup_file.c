@@ -1,18 +1,23 @@
 /* backup_file.c - verifies and opens a backup for backup, restore, doctor and export. */
-#include <holdfast/backup_checksums.h>
 #include <holdfast/backup_file.h>
+
+#include <holdfast/backup_checksums.h>
+#include <holdfast/blob.h>
 #include <holdfast/clock.h>
 #include <holdfast/command_line.h>
 #include <holdfast/node.h>
+#include <holdfast/panic.h>
 #include <holdfast/readonly.h>
 #include <holdfast/row_stream.h>
 #include <holdfast/text.h>
 #include <holdfast/thread.h>
+#include <holdfast/values.h>
 #include <holdfast/verify.h>
 
 #include <errno.h>
 #include <fcntl.h>
 #include <stdarg.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>

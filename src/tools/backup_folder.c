@@ -1,7 +1,8 @@
 /* backup_folder.c - names, lists and deletes the backups in a directory. */
-#include <holdfast/backup_checksums.h>
 #include <holdfast/backup_folder.h>
-#include <holdfast/panic.h>
+
+#include <holdfast/backup_checksums.h>
+#include <holdfast/blob.h>
 #include <holdfast/text.h>
 
 #include <dirent.h>

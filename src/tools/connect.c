@@ -1,10 +1,13 @@
 /* connect.c - collects the connection settings of a command from flags, environment and profile, in
  * that order of precedence; reads the token; and opens the client handle. */
-#include <holdfast/blob.h>
 #include <holdfast/connect.h>
+
+#include <holdfast/blob.h>
 #include <holdfast/secret_file.h>
 #include <holdfast/settings.h>
+#include <holdfast/values.h>
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>

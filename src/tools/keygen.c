@@ -3,11 +3,14 @@
  * A key file has one or two lines.  A node uses the first key and accepts both, so that the key of
  * a running cluster can be changed. */
 #include <holdfast/base64.h>
+#include <holdfast/blob.h>
 #include <holdfast/clock.h>
 #include <holdfast/command_line.h>
 #include <holdfast/secret_file.h>
 #include <holdfast/tools.h>
+#include <holdfast/values.h>
 
+#include <stdio.h>
 #include <string.h>
 
 enum { KEY_BYTES = 32, KEY_LINE_MAX = 64, KEY_FILE_MAX = 4096 };

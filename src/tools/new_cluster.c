@@ -2,9 +2,13 @@
 #include "new_cluster.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/limits.h>
+#include <holdfast/statemachine.h>
 #include <holdfast/text.h>
+#include <holdfast/values.h>
 
 #include <stddef.h>
+#include <stdio.h>
 #include <string.h>
 
 #define AT(member) .at = offsetof(struct new_cluster_flags, member)

@@ -3,8 +3,9 @@
 #ifndef TOOLS_NEW_CLUSTER_H
 #define TOOLS_NEW_CLUSTER_H
 
+#include <holdfast/command_line.h>
 #include <holdfast/options.h>
-#include <holdfast/statemachine.h>
+#include <holdfast/when.h>
 
 struct new_cluster_flags {
     const char *at;           /* restore; NULL: not given */

@@ -2,13 +2,20 @@
  * caused by a damaged file, into a message.  For inspect and doctor. */
 #include "offline.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/command_line.h>
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
 #include <holdfast/storage.h>
 #include <holdfast/text.h>
+#include <holdfast/values.h>
 
 #include <dirent.h>
 #include <errno.h>
 #include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 

@@ -3,7 +3,6 @@
 #ifndef TOOLS_OFFLINE_H
 #define TOOLS_OFFLINE_H
 
-#include <holdfast/command_line.h>
 #include <holdfast/options.h>
 
 /* Finds the directory of node `id` in `data_dir`.  Without an id, that is `data_dir` itself or its

@@ -3,6 +3,9 @@
 #include "readonly_walk.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/limits.h>
+
+#include <string.h>
 
 enum { VIEW_US = 50 * 1000 };
 enum { VIEW_BYTES = 1024 * 1024 }; /* if they are gathered to be printed */

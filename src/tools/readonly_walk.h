@@ -5,8 +5,13 @@
 #ifndef TOOLS_READONLY_WALK_H
 #define TOOLS_READONLY_WALK_H
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/kv.h>
+#include <holdfast/raft.h>
 #include <holdfast/readonly.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
 
 struct walk {
     struct readonly *readonly;

@@ -2,11 +2,19 @@
  * is lost, or when its damaged files are the only copy. */
 #include "new_cluster.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/command_line.h>
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
+#include <holdfast/node.h>
+#include <holdfast/options.h>
+#include <holdfast/panic.h>
 #include <holdfast/readonly.h>
 #include <holdfast/server.h>
+#include <holdfast/storage.h>
 #include <holdfast/text.h>
 #include <holdfast/tools.h>
+#include <holdfast/when.h>
 
 #include <inttypes.h>
 #include <stdio.h>

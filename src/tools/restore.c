@@ -6,11 +6,24 @@
 #include "new_cluster.h"
 
 #include <holdfast/backup_file.h>
+#include <holdfast/blob.h>
 #include <holdfast/clock.h>
+#include <holdfast/command_line.h>
+#include <holdfast/err.h>
 #include <holdfast/file_user.h>
+#include <holdfast/limits.h>
+#include <holdfast/node.h>
+#include <holdfast/options.h>
+#include <holdfast/panic.h>
+#include <holdfast/raft.h>
 #include <holdfast/server.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
 #include <holdfast/text.h>
 #include <holdfast/tools.h>
+#include <holdfast/values.h>
+#include <holdfast/when.h>
+#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,7 +1,12 @@
 /* resume.c - holdfast resume: ends the fence of a node that has met a cluster which was recovered
  * or restored from its own (src/node/membership/split_guard.h). */
 #include <holdfast/command_line.h>
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
+#include <holdfast/options.h>
+#include <holdfast/panic.h>
 #include <holdfast/server.h>
+#include <holdfast/storage.h>
 #include <holdfast/tools.h>
 
 #include <stdio.h>

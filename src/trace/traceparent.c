@@ -1,9 +1,11 @@
 /* traceparent.c - the header `traceparent` of W3C Trace Context: version-trace-span-flags, in
  * lower-case hexadecimal digits. */
+#include <holdfast/blob.h>
 #include <holdfast/hex.h>
 #include <holdfast/trace.h>
 
 #include <stdio.h>
+#include <string.h>
 
 static bool read_hex(const char *text, unsigned char *out, size_t size)
 {

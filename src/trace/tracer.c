@@ -2,6 +2,7 @@
  * thread takes them once a second, or when the queue is half full. */
 
 #include <holdfast/address.h>
+#include <holdfast/blob.h>
 #include <holdfast/clock.h>
 #include <holdfast/hex.h>
 #include <holdfast/job_queue.h>
@@ -13,7 +14,9 @@
 
 #include <curl/curl.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <time.h>
 
 enum {

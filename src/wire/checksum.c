@@ -1,8 +1,10 @@
 /* checksum.c - the checksum of records, frames and snapshots: XXH3 with 64 bits. */
+#include <holdfast/blob.h>
 #include <holdfast/panic.h>
 #include <holdfast/wire.h>
 
 #include <xxhash.h>
+
 #ifdef HAVE_XXH_DISPATCH
 #include <xxh_x86dispatch.h> /* the same functions, with the processor's widest vectors */
 #endif

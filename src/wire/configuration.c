@@ -2,7 +2,15 @@
  * here goes to the core as it is, so all that the core takes for granted is checked here. */
 #include "cursor.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/cluster_version.h>
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
+#include <holdfast/panic.h>
+#include <holdfast/raft.h>
 #include <holdfast/wire.h>
+
+#include <string.h>
 
 enum {
     HEADER_SIZE = 8,

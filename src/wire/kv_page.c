@@ -2,8 +2,10 @@
  * delete, and optionally a second item for the version that it replaced. */
 #include "cursor.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
+#include <holdfast/panic.h>
 
 #include <stdlib.h>
 

@@ -5,6 +5,11 @@
  * another index than its own does not match. */
 #include "cursor.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
+#include <holdfast/panic.h>
+#include <holdfast/raft.h>
 #include <holdfast/wire.h>
 
 enum { CHECKED_HEADER_SIZE = RECORD_HEADER_SIZE - 8 };

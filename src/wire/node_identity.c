@@ -4,10 +4,15 @@
  * refused when applied), so they use no table that differs between library versions. */
 #include "cursor.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/limits.h>
+#include <holdfast/panic.h>
+#include <holdfast/raft.h>
 #include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistr.h>
 
 raft_id id_of_address(const char *raft_addr)

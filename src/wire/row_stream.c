@@ -5,11 +5,14 @@
  *     row       size of the key (2), size of the value (4), key, value
  *     trailer   a block of table 255, with the body: rows (8), digest (8), zeros */
 #include <holdfast/row_stream.h>
+
+#include <holdfast/formats.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
 enum {

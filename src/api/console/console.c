@@ -4,7 +4,14 @@
  * The console shows keys and values that other clients wrote, so its Content-Security-Policy is
  * strict.  The page may load nothing from other origins, and no other page may show it in a frame.
  * Trusted Types make the browser refuse any script that would parse a string as HTML. */
+#include "../call.h"
 #include "../handlers.h"
+#include "../problem.h"
+
+#include <holdfast/api.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/http.h>
 
 /* Lists the console's JavaScript modules.  Add a new module here and to CONSOLE_FILES in
  * src/api/include.am. */

@@ -3,6 +3,7 @@
 #include "arena.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 enum { FIRST_SIZE = 1152, BLOCK_SIZE = 8 * 1024, ALIGNMENT = sizeof(uint64_t) };
 

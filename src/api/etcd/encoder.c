@@ -2,6 +2,12 @@
  * other fields, and all JSON, are written by their descriptors. */
 #include "encoder.h"
 
+#include "message.h"
+
+#include <holdfast/blob.h>
+
+#include <src/api/etcd/etcd.pb-c.h>
+
 enum { VARINT = 0, DELIMITED = 2 }; /* wire types */
 
 /* Field numbers, as in etcd.proto. */

@@ -5,9 +5,10 @@
 #ifndef API_ETCD_ENCODER_H
 #define API_ETCD_ENCODER_H
 
-#include "message.h"
-
+#include <holdfast/json.h>
 #include <holdfast/kv.h>
+
+#include <src/api/etcd/etcd.pb-c.h>
 
 struct encoder {
     struct json *json; /* NULL: protobuf */

@@ -4,7 +4,9 @@
 
 #include "../call.h"
 
+#include <holdfast/err.h>
 #include <holdfast/grpc.h>
+#include <holdfast/json.h>
 
 struct rpc_error {
     enum grpc_code code;

@@ -2,7 +2,10 @@
  * number for an enum, so the bytes are checked before it sees them. */
 #include "message.h"
 
+#include <holdfast/err.h>
 #include <holdfast/limits.h>
+
+#include <string.h>
 
 enum { VARINT = 0, FIXED64 = 1, DELIMITED = 2, FIXED32 = 5 }; /* wire types */
 

@@ -8,6 +8,7 @@
 #include "../problem.h"
 #include "arena.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/json.h>
 
 #include <src/api/etcd/etcd.pb-c.h>

@@ -3,14 +3,22 @@
  * 64-bit integers are strings, bytes are base64, enums are names, and zero values are left out.
  * Input may also have bare numbers and names in camel case; unknown members are ignored. */
 #include "../json_scan.h"
+#include "../problem.h"
+#include "arena.h"
 #include "message.h"
 
 #include <holdfast/base64.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/json.h>
 
 #include <cjson/cJSON.h>
 #include <ctype.h>
 #include <inttypes.h>
+#include <src/api/etcd/etcd.pb-c.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 static size_t size_of(const ProtobufCFieldDescriptor *field)
 {

@@ -1,6 +1,15 @@
 /* methods.c - the table of etcd's methods.  Like a route, each says what a client needs. */
+#include "../call.h"
 #include "../handlers.h"
+#include "../http_worker.h"
+#include "rpc.h"
 #include "services/services.h" /* The macros below paste the names of the handlers together. */
+
+#include <holdfast/blob.h>
+#include <holdfast/grpc.h>
+#include <holdfast/http.h>
+
+#include <string.h>
 
 #define METHOD(name, gateway_path, type, handler, class_word, needs_word)                          \
     {                                                                                              \

@@ -9,6 +9,16 @@
  * limit, measuring needs such scans too.  No client paces those, so they share one deadline. */
 #include "range_read.h"
 
+#include "encoder.h"
+#include "errors.h"
+#include "rpc.h"
+
+#include <holdfast/err.h>
+#include <holdfast/grpc.h>
+#include <holdfast/op.h>
+#include <holdfast/statemachine.h>
+
+#include <src/api/etcd/etcd.pb-c.h>
 #include <sys/param.h>
 
 enum { BATCH_BYTES = 4 * 1024 * 1024 }; /* RANGE_PAGE_BYTES while memory is short */

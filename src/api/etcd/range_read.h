@@ -8,8 +8,14 @@
 #ifndef API_ETCD_RANGE_READ_H
 #define API_ETCD_RANGE_READ_H
 
-#include "rpc.h"
+#include "../call.h"
+#include "message.h"
 #include "sorter.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/kv.h>
+
+#include <src/api/etcd/etcd.pb-c.h>
 
 enum { RANGE_PAGE_BYTES = 256 * 1024 }; /* but a page has at least one item */
 

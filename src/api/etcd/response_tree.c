@@ -3,7 +3,19 @@
 #include "response_tree.h"
 
 #include "../security/audit_line.h"
+#include "arena.h"
+#include "encoder.h"
+#include "errors.h"
+#include "rpc.h"
 #include "rpc_stream.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/grpc.h>
+#include <holdfast/kv.h>
+#include <holdfast/op.h>
+
+#include <src/api/etcd/etcd.pb-c.h>
 
 struct response_part {
     struct response_part *parent, *next;   /* `next`: in the order of sending */

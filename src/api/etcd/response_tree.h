@@ -15,6 +15,7 @@
 #ifndef API_ETCD_RESPONSE_TREE_H
 #define API_ETCD_RESPONSE_TREE_H
 
+#include "../call.h"
 #include "range_read.h"
 
 struct response_part;

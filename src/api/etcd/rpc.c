@@ -5,8 +5,18 @@
 #include "../client_budgets.h"
 #include "../handlers.h"
 #include "../security/audit_line.h"
+#include "message.h"
+
+#include <holdfast/auth.h>
+#include <holdfast/err.h>
+#include <holdfast/histogram.h>
+#include <holdfast/json.h>
+#include <holdfast/op.h>
+#include <holdfast/wire.h>
 
 #include <event2/event.h>
+#include <src/api/etcd/etcd.pb-c.h>
+#include <string.h>
 
 /* ---- memory */
 

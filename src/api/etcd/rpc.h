@@ -6,8 +6,20 @@
 #ifndef API_ETCD_RPC_H
 #define API_ETCD_RPC_H
 
+#include "../call.h"
+#include "../http_worker.h"
+#include "../problem.h"
+#include "../task_queue.h"
+#include "arena.h"
 #include "encoder.h"
 #include "errors.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/grpc.h>
+#include <holdfast/http.h>
+#include <holdfast/node.h>
+
+#include <src/api/etcd/etcd.pb-c.h>
 
 enum { RPC_ARENA_SMALL = 10 * 1024 }; /* a decoded request up to this size is not counted */
 

@@ -2,9 +2,26 @@
  * the JSON gateway: backpressure, child calls for concurrent operations, and closing. */
 #include "rpc_stream.h"
 
+#include "../http_worker.h"
+#include "../problem.h"
+#include "../task_queue.h"
+#include "arena.h"
+#include "errors.h"
+#include "rpc.h"
+
+#include <holdfast/admission.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/grpc.h>
+#include <holdfast/http.h>
+#include <holdfast/json.h>
+#include <holdfast/limits.h>
+#include <holdfast/node.h>
 #include <holdfast/overload.h>
 
 #include <event2/event.h>
+#include <src/api/etcd/etcd.pb-c.h>
+#include <string.h>
 
 enum {
     LEADERLESS_CHECK_MS = 200,

@@ -5,7 +5,10 @@
 #ifndef API_ETCD_RPC_STREAM_H
 #define API_ETCD_RPC_STREAM_H
 
-#include "rpc.h"
+#include "../call.h"
+#include "encoder.h"
+
+#include <src/api/etcd/etcd.pb-c.h>
 
 struct stream_events {
     /* The handler may receive and send.  Called after opening, after client activity, after

@@ -2,6 +2,9 @@
  * truncates it. */
 #include "sorter.h"
 
+#include <holdfast/blob.h>
+
+#include <src/api/etcd/etcd.pb-c.h>
 #include <stdlib.h>
 
 enum { SURPLUS = 256 }; /* so that a small limit does not mean a sort for each item */

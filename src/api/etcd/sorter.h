@@ -5,9 +5,9 @@
 #ifndef API_ETCD_SORTER_H
 #define API_ETCD_SORTER_H
 
-#include "message.h"
-
 #include <holdfast/kv.h>
+
+#include <src/api/etcd/etcd.pb-c.h>
 
 struct sorter {
     /* set by the caller; the rest is zero at first */

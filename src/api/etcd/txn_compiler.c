@@ -10,8 +10,17 @@
  * small key, the state machine only names a view, and the response is read from there. */
 #include "txn_compiler.h"
 
+#include "message.h"
+#include "range_read.h"
 #include "response_tree.h"
+#include "rpc.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/grpc.h>
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
+
+#include <src/api/etcd/etcd.pb-c.h>
 #include <stdlib.h>
 
 #define RETURN_ON_ERROR(expression)                                                                \

@@ -2,7 +2,13 @@
 #ifndef API_ETCD_TXN_COMPILER_H
 #define API_ETCD_TXN_COMPILER_H
 
-#include "rpc.h"
+#include "../call.h"
+#include "arena.h"
+#include "errors.h"
+
+#include <holdfast/wire.h>
+
+#include <src/api/etcd/etcd.pb-c.h>
 
 struct program {
     struct arena *arena;

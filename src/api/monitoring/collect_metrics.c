@@ -1,9 +1,19 @@
 /* collect_metrics.c - collects what /stats and /metrics report: from the node, then from thread to
  * thread, since each reads its own counters. */
+#include "../call.h"
 #include "../handlers.h"
+#include "../http_worker.h"
 #include "metrics.h"
 
+#include <holdfast/api.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/histogram.h>
+#include <holdfast/http.h>
 #include <holdfast/log.h>
+#include <holdfast/op.h>
+#include <holdfast/raft.h>
+#include <holdfast/trace.h>
 
 static void add_http(struct http_stats *sum, const struct http_stats *more)
 {

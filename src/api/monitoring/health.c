@@ -1,8 +1,20 @@
 /* health.c - health probes: loop liveness, node readiness and cluster availability.  All of them
  * report the node's obstacles (obstacle.h), and differ only in their form and in what they skip. */
+#include "../call.h"
 #include "../handlers.h"
+#include "../problem.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/http.h>
+#include <holdfast/json.h>
+#include <holdfast/node.h>
 #include <holdfast/obstacle.h>
+#include <holdfast/op.h>
+#include <holdfast/raft.h>
+
+#include <stdio.h>
+#include <string.h>
 
 /* As in etcd, an unknown name is no error: a probe may be written for another version. */
 static bool is_excluded(const struct call *call, const char *name)

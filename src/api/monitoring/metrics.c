@@ -2,6 +2,8 @@
  * for /metrics, and gives its offset in struct collected. */
 #include "metrics.h"
 
+#include <holdfast/raft.h>
+
 #include <sys/param.h>
 
 #define ROW(section, name, metric, kind, unit, member, help)                                       \

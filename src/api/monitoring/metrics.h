@@ -5,6 +5,15 @@
 #define API_METRICS_H
 
 #include "../call.h"
+#include "../http_worker.h"
+
+#include <holdfast/err.h>
+#include <holdfast/histogram.h>
+#include <holdfast/http.h>
+#include <holdfast/node.h>
+#include <holdfast/peer.h>
+#include <holdfast/trace.h>
+#include <holdfast/wire.h>
 
 /* Everything that one request for statistics gathers, from the node and from all threads. */
 struct collected {

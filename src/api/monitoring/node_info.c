@@ -1,12 +1,33 @@
 /* node_info.c - information about this node: /status with its alarms, /version, and the routes. */
+#include "../call.h"
 #include "../handlers.h"
+#include "../http_worker.h"
+#include "../security/unprotected_calls.h"
 
+#include <holdfast/admission.h>
+#include <holdfast/api.h>
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/json.h>
+#include <holdfast/limits.h>
+#include <holdfast/node.h>
+#include <holdfast/obstacle.h>
+#include <holdfast/op.h>
 #include <holdfast/overload.h>
+#include <holdfast/progress.h>
+#include <holdfast/raft.h>
+#include <holdfast/shortage.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
 #include <holdfast/text.h>
 #include <holdfast/tls.h>
+#include <holdfast/wire.h>
 
 #include <event2/event.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum { WAITING_SILENCE_MS = 2000, SLOW_DISK_US = 250 * 1000, DAY_S = 24 * 60 * 60 };
 

@@ -3,16 +3,28 @@
  * Every series exists from the first scrape, at 0 if nothing has happened, so that rates and alerts
  * see the first event; only etcd's rarer methods appear with their first call.  Leader-only values
  * are 0 on other nodes. */
+#include "../call.h"
 #include "../handlers.h"
+#include "../http_worker.h"
 #include "metrics.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/histogram.h>
+#include <holdfast/limits.h>
+#include <holdfast/node.h>
+#include <holdfast/obstacle.h>
 #include <holdfast/overload.h>
 #include <holdfast/panic.h>
+#include <holdfast/raft.h>
+#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <math.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/resource.h>
 #include <unistd.h>
 

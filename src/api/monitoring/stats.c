@@ -1,8 +1,18 @@
 /* stats.c - /stats: what this node has counted since it started.  Times are in microseconds. */
+#include "../call.h"
 #include "../handlers.h"
+#include "../http_worker.h"
 #include "metrics.h"
 
+#include <holdfast/histogram.h>
+#include <holdfast/json.h>
+#include <holdfast/limits.h>
 #include <holdfast/memory_limit.h>
+#include <holdfast/node.h>
+#include <holdfast/raft.h>
+
+#include <stdio.h>
+#include <string.h>
 
 static uint64_t mean(uint64_t total, uint64_t n)
 {

@@ -1,9 +1,14 @@
 /* survivor_json.c - a survivor of an earlier cluster as JSON.  The survivor sends this object to
  * the other cluster, /status lists it, and `holdfast doctor` reads it from there. */
 #include <holdfast/api.h>
+#include <holdfast/blob.h>
 #include <holdfast/json.h>
 #include <holdfast/json_tree.h>
+#include <holdfast/limits.h>
+#include <holdfast/node.h>
+#include <holdfast/wire.h>
 
+#include <cjson/cJSON.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistr.h>

@@ -2,6 +2,14 @@
  * stage (queue, log, replicate, apply), computed afterwards from the op's timing. */
 #include "../call.h"
 
+#include <holdfast/api.h>
+#include <holdfast/http.h>
+#include <holdfast/op.h>
+#include <holdfast/trace.h>
+#include <holdfast/wire.h>
+
+#include <string.h>
+
 _Static_assert(offsetof(struct trace_context, sampled) == FORWARD_TRACE_SIZE,
                "a context begins with the two ids that are forwarded");
 

@@ -1,9 +1,18 @@
 /* batch.c - the handlers of POST /batch and POST /txn.  All operations of a request become one
  * command in the Raft log, which is applied entirely or not at all. */
+#include "../call.h"
 #include "../handlers.h"
+#include "../problem.h"
 #include "batch_parser.h"
 
-#include "json_reader.h"
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/http.h>
+#include <holdfast/json.h>
+#include <holdfast/kv.h>
+#include <holdfast/wire.h>
+
+#include <cjson/cJSON.h>
 
 /* ---- The response */
 

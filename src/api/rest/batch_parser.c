@@ -11,7 +11,13 @@
 #include "json_reader.h"
 
 #include <holdfast/admission.h>
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
 #include <holdfast/text.h>
+
+#include <cjson/cJSON.h>
+#include <stdio.h>
+#include <string.h>
 
 enum {
     MEMBER_TYPE,

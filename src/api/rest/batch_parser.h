@@ -5,7 +5,10 @@
 
 #include "../problem.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/wire.h>
+
+#include <cjson/cJSON.h>
 
 struct cJSON;
 

@@ -4,8 +4,11 @@
 #include "cursor.h"
 
 #include <holdfast/base64.h>
-
+#include <holdfast/err.h>
 #include <holdfast/panic.h>
+#include <holdfast/wire.h>
+
+#include <string.h>
 
 enum { CURSOR_VERSION = 2, CURSOR_HEAD = 1 + 8 + 8, CURSOR_OVERHEAD = CURSOR_HEAD + 8 };
 

@@ -7,8 +7,10 @@
 
 #include "../problem.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/json.h>
-#include <holdfast/node.h>
+#include <holdfast/limits.h>
+#include <holdfast/statemachine.h>
 
 /* A cursor is the URL-safe base64 of: a format version (1 byte), the digest of the query (8), the
  * list's revision (8), the last key, and a checksum (8). */

@@ -6,7 +6,10 @@
 #include "../json_scan.h"
 
 #include <holdfast/base64.h>
+#include <holdfast/err.h>
 #include <holdfast/text.h>
+
+#include <string.h>
 
 static const char *type_of(const cJSON *node)
 {

@@ -8,6 +8,8 @@
 
 #include "../problem.h"
 
+#include <holdfast/blob.h>
+
 #include <cjson/cJSON.h>
 
 enum json_type {

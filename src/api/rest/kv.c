@@ -3,9 +3,26 @@
  *
  * Each handler validates the request and submits one read or write to the node.  A callback such as
  * put_done then sends the response. */
+#include "../call.h"
 #include "../handlers.h"
+#include "../parameters.h"
+#include "../problem.h"
 #include "json_reader.h"
 
+#include <holdfast/admission.h>
+#include <holdfast/api.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/http.h>
+#include <holdfast/json.h>
+#include <holdfast/limits.h>
+#include <holdfast/op.h>
+#include <holdfast/when.h>
+#include <holdfast/wire.h>
+
+#include <cjson/cJSON.h>
+#include <stdio.h>
+#include <string.h>
 #include <strings.h>
 
 /* Sets call->key from the path /kv/{key} or from ?key=.  If the key is missing or invalid, sends

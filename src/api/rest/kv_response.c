@@ -3,7 +3,20 @@
  * That response is JSON or the raw value, with the key's revision as its ETag.  For a key with a
  * lease, the JSON includes the remaining time to live.  Only the leader knows that time, so it
  * takes a second request. */
+#include "../call.h"
 #include "../handlers.h"
+#include "../http_worker.h"
+
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/http.h>
+#include <holdfast/json.h>
+#include <holdfast/kv.h>
+#include <holdfast/op.h>
+#include <holdfast/statemachine.h>
+
+#include <string.h>
 
 /* Returns true if If-None-Match is * or lists the response's ETag, which means that the client
  * already has this version. */

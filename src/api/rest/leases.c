@@ -2,11 +2,24 @@
  *
  * Only the leader knows how much time a lease has left.  So GET /leases/{lease} first asks the
  * leader for that time, and then reads the lease's keys on this node. */
+#include "../call.h"
 #include "../handlers.h"
+#include "../parameters.h"
+#include "../problem.h"
 #include "cursor.h"
 #include "json_reader.h"
 
+#include <holdfast/admission.h>
+#include <holdfast/api.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/http.h>
+#include <holdfast/json.h>
+#include <holdfast/op.h>
 #include <holdfast/text.h>
+#include <holdfast/wire.h>
+
+#include <cjson/cJSON.h>
 
 /* ---- Showing and revoking one lease */
 

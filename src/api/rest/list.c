@@ -1,10 +1,18 @@
 /* list.c - GET /kv lists keys in order, one page for each request, or counts them.  A page that is
  * not the last has a cursor (cursor.h), with which the client asks for the next page. */
+#include "../call.h"
 #include "../handlers.h"
-
+#include "../parameters.h"
+#include "../problem.h"
 #include "cursor.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/json.h>
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
 #include <holdfast/pattern.h>
+#include <holdfast/statemachine.h>
 
 struct list {
     uint64_t digest; /* A checksum of the query, which ties a cursor to this list. */

@@ -9,9 +9,28 @@
  * request get the same lease and the same position.  Attempts may run at the same time, so none of
  * them ends the lease while a key is attached to it.  A client withdraws its request by sending it
  * again without ?wait=. */
+#include "../call.h"
 #include "../handlers.h"
 #include "../lock_queue.h"
+#include "../parameters.h"
+#include "../problem.h"
 #include "json_reader.h"
+
+#include <holdfast/admission.h>
+#include <holdfast/api.h>
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/http.h>
+#include <holdfast/json.h>
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
+#include <holdfast/lock_key.h>
+#include <holdfast/op.h>
+#include <holdfast/wire.h>
+
+#include <cjson/cJSON.h>
+#include <string.h>
 
 enum {
     LOCK_TTL_MS = 15 * 1000,

@@ -1,13 +1,29 @@
 /* past.c - the handlers of GET /history, which lists past changes, and of POST /compact, which
  * drops them.  This file also parses a JSON member that names a point in the history, for /compact
  * and /revert. */
+#include "../call.h"
 #include "../handlers.h"
-#include "watch_format.h"
-
+#include "../parameters.h"
+#include "../problem.h"
 #include "cursor.h"
 #include "json_reader.h"
+#include "watch_format.h"
 
+#include <holdfast/api.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/http.h>
+#include <holdfast/json.h>
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
+#include <holdfast/op.h>
+#include <holdfast/statemachine.h>
 #include <holdfast/text.h>
+#include <holdfast/values.h>
+#include <holdfast/when.h>
+#include <holdfast/wire.h>
+
+#include <cjson/cJSON.h>
 
 /* ---- A point in the history: a revision, a time or an age */
 

@@ -4,10 +4,23 @@
  * The handler first translates the member "to" (a revision, a time or an age) into a revision.
  * Then it submits a command with one KV_REVERT operation.  A dry run is a read-only command, which
  * does not enter the Raft log. */
+#include "../call.h"
 #include "../handlers.h"
+#include "../problem.h"
 #include "json_reader.h"
 
+#include <holdfast/api.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/json.h>
+#include <holdfast/kv.h>
+#include <holdfast/op.h>
+#include <holdfast/when.h>
+#include <holdfast/wire.h>
+
+#include <cjson/cJSON.h>
 #include <inttypes.h>
+#include <stdio.h>
 
 struct reverting {
     struct cJSON *tree; /* The parsed body, which is kept because op.key points into it. */

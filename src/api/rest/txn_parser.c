@@ -5,9 +5,15 @@
  * one relation.  So one JSON object may become several: {"key":"a","revision":{"gte":5,"lt":9}}
  * gives one comparison for "gte" and one for "lt". */
 
+#include "../problem.h"
 #include "batch_parser.h"
 #include "json_reader.h"
 
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
+#include <holdfast/wire.h>
+
+#include <cjson/cJSON.h>
 #include <stdio.h>
 
 enum {

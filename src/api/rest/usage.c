@@ -5,9 +5,19 @@
  * lists, so the node authorizes every page, and reads it without holding up other requests.  Keys
  * that the client may not read are never visited, so they affect neither the result nor the limit
  * on the number of keys. */
+#include "../call.h"
 #include "../handlers.h"
-
 #include "prefix_tally.h"
+
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/json.h>
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
+#include <holdfast/op.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/wire.h>
 
 #include <stdlib.h>
 

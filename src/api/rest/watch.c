@@ -5,13 +5,26 @@
  * client.  It asks for the following changes only when the client has read the previous ones.  So
  * nothing queues up for a slow client, and other clients are not affected.  The struct call lives
  * as long as the response. */
+#include "../call.h"
 #include "../handlers.h"
-
+#include "../parameters.h"
+#include "../problem.h"
 #include "watch_format.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/http.h>
+#include <holdfast/json.h>
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
 #include <holdfast/memory_limit.h>
+#include <holdfast/op.h>
 #include <holdfast/pattern.h>
+#include <holdfast/statemachine.h>
 #include <holdfast/text.h>
+#include <holdfast/wire.h>
+
+#include <string.h>
 
 enum { HEARTBEAT_MS = 15 * 1000 };
 

@@ -6,6 +6,7 @@
 #include "watch_format.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
 /* ---- The beginning and the end of a line */
 

@@ -3,6 +3,7 @@
 #ifndef API_REST_WATCH_FORMAT_H
 #define API_REST_WATCH_FORMAT_H
 
+#include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/json.h>
 #include <holdfast/kv.h>

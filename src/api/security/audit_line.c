@@ -10,13 +10,27 @@
 #include "audit_line.h"
 
 #include "../call.h"
+#include "../http_worker.h"
+#include "../parameters.h"
+#include "../problem.h"
 #include "../rest/admin/auth_json.h"
 #include "../rest/batch_parser.h"
 #include "../rest/json_reader.h"
 
+#include <holdfast/admission.h>
+#include <holdfast/auth.h>
+#include <holdfast/err.h>
+#include <holdfast/http.h>
 #include <holdfast/json_tree.h>
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
+#include <holdfast/op.h>
 #include <holdfast/text.h>
+#include <holdfast/wire.h>
 
+#include <cjson/cJSON.h>
+#include <stdio.h>
+#include <string.h>
 #include <time.h>
 
 enum {

@@ -2,6 +2,7 @@
 #ifndef API_SECURITY_AUDIT_LINE_H
 #define API_SECURITY_AUDIT_LINE_H
 
+#include <holdfast/blob.h>
 #include <holdfast/json.h>
 
 struct call;

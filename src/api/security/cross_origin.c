@@ -5,6 +5,10 @@
  * certificate.  And even such a page reveals itself by Origin, except in a GET or HEAD. */
 #include "cross_origin.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+
+#include <string.h>
 #include <strings.h>
 
 /* With `suffixes` an item ".name" stands for every text that ends with it. */

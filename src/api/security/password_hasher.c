@@ -3,6 +3,11 @@
  * same way. */
 #include "password_hasher.h"
 
+#include "../task_queue.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/job_queue.h>
+#include <holdfast/limits.h>
 #include <holdfast/thread.h>
 
 #include <stdlib.h>

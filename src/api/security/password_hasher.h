@@ -5,6 +5,9 @@
 #define API_SECURITY_PASSWORD_HASHER_H
 
 #include "../call.h"
+#include "../http_worker.h"
+
+#include <holdfast/err.h>
 
 /* Runs `work` on that thread, then `finish` on the call's, with the result in call->op.err.  That
  * is ERR_OVERLOADED if LOGINS_MAX calls are queued, or ERR_SHUTTING_DOWN.  Takes call->ctx. */

@@ -6,14 +6,27 @@
  * routes, otherwise in a preceding operation.  On the raft port the transport has authenticated the
  * sender as a member of the cluster, or as a node that holds its key and may join; nothing in a
  * client's request can claim that. */
+#include "../call.h"
 #include "../client_budgets.h"
 #include "../handlers.h"
+#include "../http_worker.h"
+#include "../problem.h"
 #include "audit_line.h"
+#include "unprotected_calls.h"
 
+#include <holdfast/admission.h>
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/http.h>
 #include <holdfast/log.h>
+#include <holdfast/op.h>
 #include <holdfast/overload.h>
+#include <holdfast/values.h>
+#include <holdfast/wire.h>
 
 #include <inttypes.h>
+#include <string.h>
 
 static uint32_t areas_of(enum route_needs needs)
 {

@@ -4,7 +4,10 @@
 
 #include "../call.h"
 
+#include <holdfast/api.h>
 #include <holdfast/tls.h>
+
+#include <string.h>
 
 void unprotected_calls_begin(struct call *call, enum protection protection)
 {

@@ -7,11 +7,22 @@
  * counts only for server-sent events, which change nothing, and only after the check of the page's
  * origin (cross_origin.c).  It has no Path, so the browser sends it only below /watch, even if a
  * proxy adds a prefix. */
+#include "../call.h"
 #include "../handlers.h"
+#include "cross_origin.h"
 
+#include <holdfast/admission.h>
+#include <holdfast/auth.h>
 #include <holdfast/base64.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/http.h>
+#include <holdfast/json.h>
+#include <holdfast/wire.h>
 
 #include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
 #include <strings.h>
 
 enum { VALUE_MAX = BASE64_ENCODED_SIZE(SEALED_TOKEN_MAX), ATTRIBUTES_MAX = 128 };

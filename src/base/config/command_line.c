@@ -1,7 +1,9 @@
 /* command_line.c - the steps common to all commands: --help, usage errors, counting arguments, and
  * the exit status. */
 #include <holdfast/command_line.h>
+
 #include <holdfast/log.h>
+#include <holdfast/values.h>
 
 #include <errno.h>
 #include <stdarg.h>

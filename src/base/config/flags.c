@@ -1,7 +1,11 @@
 /* flags.c - reads the flags of a table, and prints them. */
+#include <holdfast/blob.h>
 #include <holdfast/command_line.h>
+#include <holdfast/panic.h>
+#include <holdfast/values.h>
 #include <holdfast/when.h>
 
+#include <stdio.h>
 #include <string.h>
 
 enum { HELP_FLAG_MAX = 64 };

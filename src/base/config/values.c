@@ -1,7 +1,9 @@
 /* values.c - parses durations, sizes, names and addresses, for any option. */
-#include <holdfast/address.h>
-#include <holdfast/text.h>
 #include <holdfast/values.h>
+
+#include <holdfast/address.h>
+#include <holdfast/blob.h>
+#include <holdfast/text.h>
 
 #include <ctype.h>
 #include <stdarg.h>

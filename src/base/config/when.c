@@ -1,9 +1,13 @@
 /* when.c - reads revisions, times and ages. */
-#include <holdfast/text.h>
 #include <holdfast/when.h>
+
+#include <holdfast/text.h>
+#include <holdfast/values.h>
 
 #include <ctype.h>
 #include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
 #include <time.h>
 
 enum { WHEN_TEXT_MAX = 64 };

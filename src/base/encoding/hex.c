@@ -1,6 +1,8 @@
 /* hex.c - encodes and decodes hexadecimal digits, as used in ids, tokens and checksums. */
 #include <holdfast/hex.h>
 
+#include <string.h>
+
 static const char DIGITS[] = "0123456789abcdef";
 
 void hex_encode(struct slice bytes, char *out)

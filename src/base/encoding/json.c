@@ -1,11 +1,13 @@
 /* json.c - the JSON writer.  Every response passes through it, so it writes numbers and strings
  * itself: 64-bit numbers stay exact, strings are copied in runs. */
-#include <holdfast/base64.h>
 #include <holdfast/json.h>
+
+#include <holdfast/base64.h>
 #include <holdfast/panic.h>
 #include <holdfast/text.h>
 
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 #include <unistr.h>
 

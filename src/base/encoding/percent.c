@@ -1,6 +1,9 @@
 /* percent.c - percent-decoding.  A decoded NUL is a byte like any other: no strings here. */
-#include <holdfast/hex.h>
 #include <holdfast/percent.h>
+
+#include <holdfast/hex.h>
+
+#include <string.h>
 
 bool percent_decode(struct slice in, bool plus, unsigned char *out, size_t *size)
 {

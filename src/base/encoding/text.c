@@ -1,10 +1,12 @@
 /* text.c - formats bytes, times, sizes and durations for people, and measures the edit distance for
  * "did you mean" suggestions. */
-#include <holdfast/hex.h>
 #include <holdfast/text.h>
+
+#include <holdfast/hex.h>
 
 #include <ctype.h>
 #include <inttypes.h>
+#include <string.h>
 #include <sys/param.h>
 #include <time.h>
 #include <unistr.h>

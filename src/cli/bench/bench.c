@@ -5,11 +5,20 @@
  * deleted.  A second interrupt ends the process. */
 #include "bench.h"
 #include "../interrupt.h"
+#include "../session.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/client.h>
 #include <holdfast/clock.h>
+#include <holdfast/command_line.h>
+#include <holdfast/histogram.h>
+#include <holdfast/limits.h>
+#include <holdfast/text.h>
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 enum { SECONDS_DEFAULT = 10, SHOW_EVERY_US = 1000 * 1000, KEYS_TRIES = 5 };

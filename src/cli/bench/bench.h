@@ -4,10 +4,11 @@
 
 #include "../session.h"
 
+#include <holdfast/client.h>
 #include <holdfast/histogram.h>
-#include <holdfast/limits.h>
 
 #include <stdatomic.h>
+#include <stdio.h>
 
 enum bench_kind { BENCH_PUT, BENCH_GET, BENCH_MIXED, BENCH_BATCH };
 

@@ -3,14 +3,24 @@
  * They take the numbers of the requests from one counter.  Without a rate each client sends its
  * next request when the last was answered.  With a rate each request is due at a time of its own,
  * and its latency counts from there, so a stall shows up in full. */
+#include "../session.h"
 #include "bench.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/client.h>
 #include <holdfast/clock.h>
+#include <holdfast/command_line.h>
+#include <holdfast/connect.h>
 #include <holdfast/descriptors.h>
+#include <holdfast/histogram.h>
+#include <holdfast/limits.h>
+#include <holdfast/text.h>
 
 #include <pthread.h>
 #include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <time.h>
 
 enum {

@@ -1,10 +1,17 @@
 /* bench_report.c - benchmark results, as text or JSON. */
+#include "../session.h"
 #include "bench.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/client.h>
+#include <holdfast/histogram.h>
 #include <holdfast/json.h>
+#include <holdfast/text.h>
 
 #include <ctype.h>
 #include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
 
 static const char *const kinds[] = { "put", "get", "mixed", "batch" };
 static const char *const consistencies[] = { "linearizable", "lease", "stale" };

@@ -1,5 +1,6 @@
 /* demo.c - `holdfast demo`: a cluster on this machine in one command. */
 #include "demo.h"
+
 #include "../interrupt.h"
 
 #include <holdfast/command_line.h>
@@ -8,6 +9,7 @@
 #include <event2/event.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/signalfd.h>
 #include <unistd.h>
 

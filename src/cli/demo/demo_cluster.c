@@ -1,6 +1,7 @@
 /* demo_cluster.c - the demo's processes: ports, data directory, start, watch, stop. */
 #include "demo.h"
 
+#include <holdfast/client.h>
 #include <holdfast/clock.h>
 #include <holdfast/command_line.h>
 #include <holdfast/shortage.h>
@@ -14,6 +15,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>

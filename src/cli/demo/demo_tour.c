@@ -2,10 +2,12 @@
  * fails if something is. */
 #include "demo.h"
 
+#include <holdfast/client.h>
 #include <holdfast/clock.h>
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 enum {

@@ -5,12 +5,15 @@
 #include "demo.h"
 
 #include <holdfast/api.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
 #include <holdfast/http.h>
 #include <holdfast/json.h>
 
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum { PORT = 8000 };
 

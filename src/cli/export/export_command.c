@@ -3,9 +3,21 @@
 #include "../session.h"
 #include "export_format.h"
 
+#include <holdfast/backup_checksums.h>
 #include <holdfast/backup_file.h>
+#include <holdfast/blob.h>
+#include <holdfast/client.h>
+#include <holdfast/command_line.h>
+#include <holdfast/err.h>
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
+#include <holdfast/progress.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/text.h>
 #include <holdfast/verify.h>
 
+#include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 static const char OVERTAKEN[] = "the export is incomplete: run it again; if this recurs, write it "

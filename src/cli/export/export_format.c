@@ -4,12 +4,16 @@
 
 #include <holdfast/base64.h>
 #include <holdfast/descriptors.h>
+#include <holdfast/json.h>
+#include <holdfast/limits.h>
 #include <holdfast/text.h>
 
 #include <cjson/cJSON.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 enum { READ_BYTES = 256 * 1024, LINE_BYTES_MAX = REQUEST_BODY_MAX(VALUE_SIZE_MAX) };

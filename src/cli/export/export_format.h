@@ -10,8 +10,10 @@
 #define CLI_EXPORT_EXPORT_FORMAT_H
 
 #include <holdfast/backup_checksums.h>
-#include <holdfast/json.h>
+#include <holdfast/blob.h>
 #include <holdfast/values.h>
+
+#include <cjson/cJSON.h>
 
 struct export_item {
     struct slice key, value;

@@ -9,14 +9,18 @@
 #include "import_batches.h"
 
 #include <holdfast/json_tree.h>
+#include <holdfast/limits.h>
 #include <holdfast/lock_key.h>
 #include <holdfast/panic.h>
 #include <holdfast/progress.h>
 
+#include <cjson/cJSON.h>
 #include <inttypes.h>
 #include <pthread.h>
 #include <search.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
 enum {

@@ -4,6 +4,7 @@
 
 #include "export_format.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/client.h>
 
 /* What the verification has found. */

@@ -1,15 +1,25 @@
 /* import_command.c - holdfast import: reads an export twice, first to verify it and then to write
  * it.  A pipe cannot be read twice, so the first pass copies it to a file without a name. */
 #include "../session.h"
+#include "export_format.h"
 #include "import_batches.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/client.h>
+#include <holdfast/command_line.h>
+#include <holdfast/limits.h>
+#include <holdfast/panic.h>
+#include <holdfast/progress.h>
 #include <holdfast/shortage.h>
+#include <holdfast/text.h>
 
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 

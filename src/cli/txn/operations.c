@@ -6,6 +6,14 @@
  * comparisons and operations; a batch has one operation per line. */
 #include "operations.h"
 
+#include "../session.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/command_line.h>
+#include <holdfast/values.h>
+
+#include <string.h>
+
 /* ---- one operation */
 
 /* `delete --prefix=k`, as the command of that name takes it. */

@@ -3,7 +3,8 @@
 #ifndef CLI_TXN_OPERATIONS_H
 #define CLI_TXN_OPERATIONS_H
 
-#include "../session.h"
+#include <holdfast/client.h>
+#include <holdfast/limits.h>
 
 enum section { NONE, IF, THEN, ELSE, SECTIONS };
 

@@ -1,10 +1,19 @@
 /* txn_command.c - `holdfast batch` and `holdfast txn`: several operations in one atomic request.
  * They come as arguments, as lines from a file, standard input or the shell, or as JSON. */
+#include "../session.h"
 #include "operations.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/client.h>
+#include <holdfast/command_line.h>
+#include <holdfast/limits.h>
+#include <holdfast/values.h>
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum { OPERATIONS_INPUT_MAX = REQUEST_BODY_MAX(REQUEST_SIZE_MAX) };
 

@@ -1,13 +1,17 @@
 /* grpc.c - a stream that carries a gRPC call: its length-prefixed messages, and its status. */
-#include "h2_state.h"
+#include <holdfast/grpc.h>
 
+#include "../request/header_list.h"
 #include "../request/request.h"
+#include "../server_state.h"
+#include "h2_state.h"
 
 #include <holdfast/panic.h>
 #include <holdfast/text.h>
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum { PREFIX_SIZE = 5 }; /* a flag for compression, and the length */
 

@@ -7,6 +7,9 @@
 #include "../connection.h"
 #include "h2_state.h"
 
+#include <holdfast/budget.h>
+#include <holdfast/http.h>
+#include <holdfast/limits.h>
 #include <holdfast/panic.h>
 
 #include <stdlib.h>

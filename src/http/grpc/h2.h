@@ -4,6 +4,8 @@
 
 #include "../server_state.h"
 
+#include <holdfast/blob.h>
+
 /* Takes the connection away from evhttp if `head` begins HTTP/2's preface, and it may speak that.
  */
 bool h2_start_if_preface(struct connection *connection, struct slice head);

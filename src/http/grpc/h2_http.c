@@ -5,12 +5,17 @@
  * rules.  The handler gets the request when its body is complete. */
 #include "h2_http.h"
 
+#include "../request/guard.h"
+#include "../request/header_list.h"
 #include "../request/request.h"
 
+#include <holdfast/http.h>
 #include <holdfast/panic.h>
+#include <holdfast/text.h>
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum { REFUSALS_MAX = 16 }; /* unread on one connection, while memory is short */
 

@@ -6,6 +6,8 @@
 #include "../response/response.h"
 #include "h2_state.h"
 
+#include <holdfast/blob.h>
+
 /* The whole response.  The stream and its request are invalid afterwards. */
 void h2_http_reply(struct h2_stream *stream, const struct response *response, struct slice body);
 

@@ -2,11 +2,15 @@
 #ifndef HTTP_GRPC_H2_STATE_H
 #define HTTP_GRPC_H2_STATE_H
 
+#include "../request/header_list.h"
 #include "../server_state.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/grpc.h>
+#include <holdfast/http.h>
 
 #include <nghttp2/nghttp2.h>
+#include <string.h>
 
 enum { STREAM_COST = 6 * 1024 }; /* about what a call takes, here and in its handler */
 

@@ -3,11 +3,15 @@
  * nghttp2's own checks of headers are off, because they reject what etcdctl sends as `:authority`.
  * So headers are validated here.  Memory is bounded by counting, not by flow control: a stream that
  * would take more than its share is refused. */
-#include "h2_state.h"
-
 #include "../connection.h"
 #include "../evict.h"
+#include "../request/header_list.h"
+#include "../server_state.h"
+#include "h2_state.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/grpc.h>
+#include <holdfast/http.h>
 #include <holdfast/panic.h>
 
 #include <stdlib.h>

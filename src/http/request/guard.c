@@ -6,8 +6,11 @@
  * whatever evhttp would answer itself, with an HTML page. */
 #include "guard.h"
 
+#include <holdfast/blob.h>
+
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 #include <strings.h>
 
 enum {

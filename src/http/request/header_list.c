@@ -3,6 +3,7 @@
 #include "header_list.h"
 
 #include <stdlib.h>
+#include <string.h>
 #include <strings.h>
 
 enum { CAPACITY_MASK = 511 }; /* the capacity is the size with these bits set */

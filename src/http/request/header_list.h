@@ -2,6 +2,7 @@
 #ifndef HTTP_REQUEST_HEADER_LIST_H
 #define HTTP_REQUEST_HEADER_LIST_H
 
+#include <holdfast/blob.h>
 #include <holdfast/http.h>
 
 /* Empty when zeroed.  Adding a header may move the others. */

@@ -12,7 +12,10 @@
 #include "../evict.h"
 #include "../grpc/h2.h"
 #include "../response/response.h"
+#include "guard.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/http.h>
 #include <holdfast/panic.h>
 
 #include <sys/param.h>

@@ -3,6 +3,8 @@
 
 #include <holdfast/percent.h>
 
+#include <string.h>
+
 static const char *parse_one(struct slice text, struct query *query, unsigned char **space)
 {
     const char *begin = text.data;

@@ -2,10 +2,16 @@
 #include "request.h"
 
 #include "../connection.h"
+#include "header_list.h"
+#include "query.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/budget.h>
 #include <holdfast/percent.h>
+#include <holdfast/tls.h>
 
 #include <event2/keyvalq_struct.h>
+#include <string.h>
 
 static void decode_target(struct http_request *request, struct refusal *refusal)
 {

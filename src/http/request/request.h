@@ -3,6 +3,9 @@
 #define HTTP_REQUEST_REQUEST_H
 
 #include "../server_state.h"
+#include "guard.h"
+
+#include <holdfast/http.h>
 
 /* Borrows `target`.  If that is invalid, refusal->status is not 0, and the request must be answered
  * with it.  `refusal` NULL: a gRPC call, whose target is not decoded and has no query. */

@@ -9,6 +9,7 @@
 #include "../grpc/h2_http.h"
 #include "../request/input_filter.h"
 
+#include <holdfast/http.h>
 #include <holdfast/panic.h>
 
 #include <stdlib.h>

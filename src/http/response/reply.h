@@ -2,7 +2,10 @@
 #ifndef HTTP_RESPONSE_REPLY_H
 #define HTTP_RESPONSE_REPLY_H
 
+#include "../server_state.h"
 #include "response.h"
+
+#include <holdfast/blob.h>
 
 /* http_reply with an assembled head. */
 void reply_send(struct http_request *request, const struct response *response, struct slice body);

@@ -2,8 +2,11 @@
 #ifndef HTTP_RESPONSE_RESPONSE_H
 #define HTTP_RESPONSE_RESPONSE_H
 
+#include "../request/guard.h"
 #include "../server_state.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/http.h>
 #include <holdfast/text.h>
 
 /* For both versions of HTTP; without Date and Connection.  It points into itself. */

@@ -8,8 +8,14 @@
 #include "../connection.h"
 #include "../evict.h"
 #include "../grpc/h2_http.h"
+#include "../grpc/h2_state.h"
+#include "../server_state.h"
 #include "reply.h"
+#include "response.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/grpc.h>
+#include <holdfast/http.h>
 #include <holdfast/panic.h>
 
 #include <stdlib.h>

@@ -3,8 +3,12 @@
  * They have our callbacks, and evhttp's request stays open until the connection ends, so evhttp
  * never reads from them again. */
 #include "../connection.h"
+#include "../server_state.h"
 #include "reply.h"
+#include "response.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/http.h>
 #include <holdfast/panic.h>
 
 #include <stdlib.h>

@@ -16,7 +16,6 @@
  * set it, so those of earlier terms come first, and a new leader revisits them. */
 #include "leases.h"
 
-#include "../membership/configs.h"
 #include "../modes.h"
 #include "../timeouts.h"
 #include "reads.h"

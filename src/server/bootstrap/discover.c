@@ -2,14 +2,32 @@
  * the name and sends GET /raft/whois to every address, until discover_rules.c decides to bootstrap
  * or join a cluster.  Meanwhile it serves only that request, and writes nothing. */
 #include "discover.h"
+#include "../loop.h"
+#include "../process.h"
 #include "../supervisor.h"
 #include "question.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/clock.h>
+#include <holdfast/err.h>
+#include <holdfast/http.h>
+#include <holdfast/http_client.h>
+#include <holdfast/json.h>
+#include <holdfast/json_tree.h>
+#include <holdfast/limits.h>
+#include <holdfast/log.h>
+#include <holdfast/lookup.h>
+#include <holdfast/options.h>
+#include <holdfast/panic.h>
+#include <holdfast/values.h>
+#include <holdfast/wire.h>
 
+#include <cjson/cJSON.h>
 #include <event2/event.h>
 #include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
 enum {

@@ -13,8 +13,10 @@
 #ifndef SERVER_BOOTSTRAP_DISCOVER_H
 #define SERVER_BOOTSTRAP_DISCOVER_H
 
+#include <holdfast/limits.h>
 #include <holdfast/lookup.h>
 #include <holdfast/options.h>
+#include <holdfast/values.h>
 
 enum { CONTACTS_MAX = 32 };
 

@@ -5,13 +5,20 @@
 #include "discover.h"
 
 #include <holdfast/address.h>
+#include <holdfast/limits.h>
+#include <holdfast/lookup.h>
+#include <holdfast/options.h>
+#include <holdfast/panic.h>
 #include <holdfast/text.h>
+#include <holdfast/values.h>
 
 #include <arpa/inet.h>
 #include <arpa/nameser.h>
 #include <netdb.h>
 #include <resolv.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum { DNS_ANSWER_MAX = 16 * 1024, DNS_TIMEOUT_S = 2, DNS_TRIES = 2 };
 

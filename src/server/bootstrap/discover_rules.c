@@ -26,10 +26,15 @@
  * for, and two DNS names, or two views of one, without a common node form two clusters. */
 #include "discover.h"
 
+#include <holdfast/limits.h>
+#include <holdfast/raft.h>
 #include <holdfast/text.h>
+#include <holdfast/values.h>
 #include <holdfast/wire.h>
 
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 /* ---- sets */
 

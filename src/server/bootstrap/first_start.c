@@ -2,10 +2,23 @@
  * the raft addresses, without communication. */
 #include "../process.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/clock.h>
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
+#include <holdfast/log.h>
 #include <holdfast/memory_limit.h>
+#include <holdfast/node.h>
+#include <holdfast/options.h>
+#include <holdfast/raft.h>
+#include <holdfast/server.h>
+#include <holdfast/storage.h>
+#include <holdfast/values.h>
+#include <holdfast/wire.h>
 
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
 enum { CACHE_BYTES_DEFAULT_MAX = 64 * 1024 * 1024 };

@@ -15,14 +15,20 @@
 
 #include "../process.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/limits.h>
+#include <holdfast/panic.h>
 #include <holdfast/readonly.h>
 #include <holdfast/server.h>
 #include <holdfast/storage.h>
+#include <holdfast/values.h>
 
 #include <dirent.h>
 #include <libgen.h>
 #include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 /* Only one trace is reported.  Later values are more certain to concern this node, and win. */

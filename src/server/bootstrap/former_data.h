@@ -11,6 +11,7 @@
 #ifndef SERVER_BOOTSTRAP_FORMER_DATA_H
 #define SERVER_BOOTSTRAP_FORMER_DATA_H
 
+#include <holdfast/err.h>
 #include <holdfast/node.h>
 #include <holdfast/options.h>
 

@@ -5,13 +5,30 @@
  *
  * The request can be retried.  A node that crashes between the response and its first start joins
  * again from the same raft address with a new id, and replaces the member that never started. */
+#include "../process.h"
 #include "../supervisor.h"
 #include "question.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/clock.h>
+#include <holdfast/cluster_version.h>
+#include <holdfast/formats.h>
+#include <holdfast/http_client.h>
+#include <holdfast/json.h>
+#include <holdfast/json_tree.h>
+#include <holdfast/limits.h>
+#include <holdfast/log.h>
+#include <holdfast/node.h>
+#include <holdfast/options.h>
+#include <holdfast/storage.h>
 #include <holdfast/text.h>
+#include <holdfast/values.h>
+#include <holdfast/wire.h>
 
+#include <cjson/cJSON.h>
 #include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
 
 enum { RETRY_MS = 500, LOG_AGAIN_MS = 10 * 1000, UNKNOWN_MAX = 20 };
 

@@ -13,13 +13,31 @@
  *
  * An answer may also show that another cluster has formed at a voter's address
  * (survivor_notice.h). */
+#include "../loop.h"
+#include "../process.h"
 #include "discover.h"
 #include "question.h"
 #include "survivor_notice.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/http_client.h>
+#include <holdfast/json.h>
+#include <holdfast/json_tree.h>
+#include <holdfast/limits.h>
+#include <holdfast/log.h>
+#include <holdfast/lookup.h>
+#include <holdfast/node.h>
+#include <holdfast/options.h>
+#include <holdfast/peer.h>
+#include <holdfast/raft.h>
+#include <holdfast/values.h>
+
+#include <cjson/cJSON.h>
 #include <event2/event.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum {
     FIRST_ROUND_MS = 250,

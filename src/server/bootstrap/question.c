@@ -2,13 +2,22 @@
  * event loop, and blocks. */
 #include "question.h"
 
+#include "../loop.h"
+
 #include <holdfast/address.h>
 #include <holdfast/clock.h>
+#include <holdfast/json_tree.h>
+#include <holdfast/log.h>
+#include <holdfast/panic.h>
+#include <holdfast/peer.h>
 #include <holdfast/text.h>
 #include <holdfast/tls.h>
+#include <holdfast/wire.h>
 
+#include <cjson/cJSON.h>
 #include <event2/event.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum { REQUEST_TIMEOUT_MS = 5000, RESPONSE_MAX = 1024 * 1024 };
 

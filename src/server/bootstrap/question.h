@@ -12,9 +12,15 @@
 
 #include "../process.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/http.h>
 #include <holdfast/http_client.h>
 #include <holdfast/json.h>
-#include <holdfast/json_tree.h>
+#include <holdfast/options.h>
+#include <holdfast/values.h>
+
+#include <cjson/cJSON.h>
 
 #define QUESTION_STATUS_HEADER "Holdfast-Status"
 

@@ -5,7 +5,11 @@
 
 #include <holdfast/address.h>
 #include <holdfast/api.h>
+#include <holdfast/blob.h>
+#include <holdfast/json_tree.h>
+#include <holdfast/options.h>
 
+#include <cjson/cJSON.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -7,7 +7,9 @@
 
 #include <holdfast/http.h>
 #include <holdfast/json.h>
-#include <holdfast/json_tree.h>
+#include <holdfast/node.h>
+
+#include <cjson/cJSON.h>
 
 #define SURVIVOR_NOTICE_PATH "/raft/survivor"
 

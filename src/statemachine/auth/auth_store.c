@@ -10,12 +10,24 @@
  *
  * The clock changes with every entry, so its row is written with each batch only; in the digest it
  * counts immediately. */
+#include "../mvcc/mvcc.h"
+#include "../mvcc/tables.h"
+#include "../mvcc/write_buffer.h"
 #include "../statemachine_private.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
+#include <holdfast/panic.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
 #include <holdfast/text.h>
+#include <holdfast/wire.h>
 
 #include <stdlib.h>
+#include <string.h>
 
 struct role {
     struct blob *row;

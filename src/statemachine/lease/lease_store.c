@@ -9,13 +9,27 @@
  *
  * A *single* lease is made for one key with a time to live.  When the key leaves it, it is unused.
  * It is dropped only after the entry, because a rollback would need it again. */
+#include "../mvcc/mvcc.h"
+#include "../mvcc/rows.h"
+#include "../mvcc/tables.h"
 #include "../statemachine_private.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
 #include <holdfast/budget.h>
+#include <holdfast/cluster_version.h>
+#include <holdfast/err.h>
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
 #include <holdfast/lock_key.h>
+#include <holdfast/raft.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
+#include <holdfast/wire.h>
 
 #include <stdlib.h>
+#include <string.h>
 
 struct entry {
     struct lease lease; /* first: a lease that was passed on is its entry */

@@ -1,8 +1,15 @@
 /* changes.c - reads changes in the order in which they were made.  This is all that a watch is: a
  * position in TABLE_REVISIONS. */
 #include "mvcc.h"
+#include "rows.h"
+#include "tables.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/err.h>
+#include <holdfast/kv.h>
+#include <holdfast/pattern.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
 
 /* Adds the size of the previous version, if it reads that, to *examined. */
 static enum err add_change(struct mvcc *mvcc, const struct changes_query *query,

@@ -8,8 +8,16 @@
  * positions: then a page is rewritten once, not by every flush.  That order also deletes a change
  * only after the one that it links to.  So after a crash a sweep simply starts over. */
 #include "mvcc.h"
+#include "rows.h"
+#include "tables.h"
+#include "write_buffer.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/kv.h>
 #include <holdfast/panic.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
 
 #include <stdlib.h>
 

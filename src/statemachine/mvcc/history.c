@@ -5,6 +5,15 @@
  * its links.  That of a prefix walks backward over all changes, and ends a page early if few of
  * them match. */
 #include "mvcc.h"
+#include "rows.h"
+#include "tables.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
 
 #include <stdlib.h>
 

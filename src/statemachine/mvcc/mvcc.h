@@ -21,8 +21,14 @@
 #include "rows.h"
 #include "tables.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
 #include <holdfast/kv.h>
+#include <holdfast/limits.h>
 #include <holdfast/pattern.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
+#include <holdfast/when.h>
 
 /* A change that the sweep is going to delete. */
 struct obsolete_change {

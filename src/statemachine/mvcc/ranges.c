@@ -5,8 +5,19 @@
  * Values are read only for the items that are returned.  It *leaps* over the rest of a folder, and
  * over keys that the reader may not read, by starting a new walk behind them. */
 #include "mvcc.h"
+#include "rows.h"
+#include "tables.h"
 
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
 #include <holdfast/panic.h>
+#include <holdfast/pattern.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
+#include <holdfast/wire.h>
 
 #include <sys/param.h>
 

@@ -3,6 +3,7 @@
 #include "rows.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/storage.h>
 
 enum {
     INDEX_ROW_MIN = INDEX_ROW_MAX - 8, /* without a lease */

@@ -3,9 +3,9 @@
 #ifndef STATEMACHINE_MVCC_ROWS_H
 #define STATEMACHINE_MVCC_ROWS_H
 
+#include <holdfast/blob.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
-#include <holdfast/storage.h>
 
 /* ---- positions, in a form that sorts bytewise: the key in TABLE_REVISIONS, and the row in
  * TABLE_DELETED */

@@ -10,6 +10,10 @@
 #include "key_gaps.h"
 #include "write_buffer.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/storage.h>
+
 struct tables {
     struct state_store *store;
     struct write_buffer open, sealed;

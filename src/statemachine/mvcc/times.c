@@ -3,8 +3,13 @@
  * Each change holds the time of its revision.  That is the time stamp of its entry, but never
  * earlier than the revision before it, so a binary search finds a time whatever the clocks did. */
 #include "mvcc.h"
+#include "rows.h"
+#include "tables.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/err.h>
+#include <holdfast/kv.h>
+#include <holdfast/when.h>
 
 /* A revision that is compacted sets no floor.  So compacting everything recovers from a leader
  * whose clock was far ahead. */

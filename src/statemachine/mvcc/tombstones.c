@@ -3,7 +3,12 @@
  * The limits of a program cannot count tombstones, because their number depends on when each node
  * has flushed.  So passing them must be cheap: each long run is walked once, and is then remembered
  * as a gap (key_gaps.h). */
+#include "key_gaps.h"
 #include "mvcc.h"
+#include "tables.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
 
 /* A shorter run is passed faster by steps than by a search. */
 enum { GAP_WORK_MIN = WORK_LOOKUP };

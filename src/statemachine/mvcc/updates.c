@@ -2,9 +2,17 @@
  *
  * A value is stored once, in its change.  An update reads and writes only the key's index row. */
 #include "mvcc.h"
+#include "rows.h"
+#include "tables.h"
+#include "write_buffer.h"
 
-#include <holdfast/arithmetic.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/kv.h>
 #include <holdfast/panic.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
+#include <holdfast/wire.h>
 
 #include <stdlib.h>
 

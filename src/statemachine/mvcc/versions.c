@@ -3,8 +3,14 @@
  * The cost does not depend on changes to other keys.  In a long history of the key itself,
  * TABLE_VERSIONS leads to within VERSION_STRIDE changes of the view. */
 #include "mvcc.h"
+#include "rows.h"
+#include "tables.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/kv.h>
 #include <holdfast/panic.h>
+#include <holdfast/storage.h>
 
 #include <sys/param.h>
 

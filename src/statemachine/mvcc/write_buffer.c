@@ -4,9 +4,11 @@
  * store needs no copy: its slices point into the nodes. */
 #include "write_buffer.h"
 
+#include <holdfast/limits.h>
 #include <holdfast/panic.h>
 
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
 enum {

@@ -9,7 +9,9 @@
 #ifndef STATEMACHINE_MVCC_WRITE_BUFFER_H
 #define STATEMACHINE_MVCC_WRITE_BUFFER_H
 
+#include <holdfast/blob.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
 
 #include <bsd/sys/tree.h>
 

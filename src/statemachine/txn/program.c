@@ -5,7 +5,10 @@
  * be the past, and reading the past visits deleted keys, whose number depends on the sweep. */
 #include "program.h"
 
+#include "../mvcc/mvcc.h"
 #include "steps.h"
+
+#include <holdfast/blob.h>
 
 #include <stdlib.h>
 

@@ -5,7 +5,14 @@
 #ifndef STATEMACHINE_TXN_PROGRAM_H
 #define STATEMACHINE_TXN_PROGRAM_H
 
+#include "../mvcc/rows.h"
 #include "../statemachine_private.h"
+
+#include <holdfast/err.h>
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/wire.h>
 
 enum { STEP_LIST_BYTES = 16 * 1024 }; /* of the keys that an operation lists at a time */
 

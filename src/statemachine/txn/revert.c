@@ -6,9 +6,20 @@
  *
  * The source cannot disappear meanwhile: a compaction is a later entry, and no sweep passes the
  * compaction revision. */
+#include "../mvcc/mvcc.h"
+#include "../mvcc/rows.h"
+#include "../mvcc/write_buffer.h"
+#include "../statemachine_private.h"
+#include "program.h"
 #include "steps.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
 #include <holdfast/lock_key.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/wire.h>
 
 enum {
     /* Old versions may have to come from the disk.  With this, an iteration of the loop reads no

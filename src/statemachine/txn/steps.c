@@ -5,8 +5,16 @@
  * this file, which counts the key and may end the range.  So no step reads ahead of its count. */
 #include "steps.h"
 
+#include "../mvcc/mvcc.h"
+#include "../mvcc/rows.h"
+#include "../mvcc/tables.h"
+
 #include <holdfast/arithmetic.h>
-#include <holdfast/wire.h>
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
+#include <holdfast/statemachine.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -5,7 +5,11 @@
 #ifndef STATEMACHINE_TXN_STEPS_H
 #define STATEMACHINE_TXN_STEPS_H
 
+#include "../statemachine_private.h"
 #include "program.h"
+
+#include <holdfast/err.h>
+#include <holdfast/wire.h>
 
 struct step {
     struct statemachine *sm;

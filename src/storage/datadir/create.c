@@ -6,22 +6,35 @@
 #include "../crash_point.h"
 #include "../files.h"
 #include "../lmdb/bulk_load.h"
+#include "../lmdb/lmdb_env.h"
+#include "../lmdb/lmdb_txn.h"
 #include "../lmdb/long_keys.h"
 #include "../lmdb/state_env.h"
+#include "../lmdb_internals/reader_table.h"
 #include "../meta_rows.h"
 #include "../snapshot/snapshot_swap.h"
 #include "../snapshot/state_stream.h"
 #include "datadir.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/clock.h>
+#include <holdfast/err.h>
 #include <holdfast/hex.h>
+#include <holdfast/mark_row.h>
 #include <holdfast/progress.h>
+#include <holdfast/raft.h>
+#include <holdfast/row_stream.h>
+#include <holdfast/shortage.h>
+#include <holdfast/storage.h>
 #include <holdfast/text.h>
 #include <holdfast/verify.h>
+#include <holdfast/wire.h>
 
 #include <errno.h>
 #include <inttypes.h>
+#include <lmdb.h>
 #include <stdio.h>
+#include <string.h>
 
 static void put_rows(struct lmdb_txn *txn, MDB_dbi dbi, const struct meta_put *rows, size_t n)
 {

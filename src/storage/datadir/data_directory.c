@@ -4,15 +4,21 @@
 #include "../crash_point.h"
 #include "../files.h"
 #include "../lmdb/allocation.h"
+#include "../lmdb/lmdb_env.h"
 #include "../lmdb/meta_read.h"
+#include "../snapshot/snapshot_info.h"
 #include "../snapshot/snapshot_swap.h"
 #include "datadir.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/clock.h>
+#include <holdfast/err.h>
 #include <holdfast/log.h>
 #include <holdfast/mapped_files.h>
 #include <holdfast/panic.h>
 #include <holdfast/readonly.h>
+#include <holdfast/storage.h>
+#include <holdfast/wire.h>
 
 #include <dirent.h>
 #include <errno.h>
@@ -21,6 +27,7 @@
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 

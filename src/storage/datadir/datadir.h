@@ -4,7 +4,11 @@
 
 #include "../lmdb/lmdb_txn.h"
 
+#include <holdfast/err.h>
 #include <holdfast/storage.h>
+#include <holdfast/wire.h>
+
+#include <lmdb.h>
 
 /* ---- create.c: creates the two LMDB environments of a data directory, atomically */
 

@@ -4,12 +4,17 @@
  * permissions are up to the operator: if our group may write to the directory, it may also use the
  * new files.  Root uses another user's directory with that user's rights. */
 #include "../files.h"
+#include "../lmdb/lmdb_env.h"
+#include "../snapshot/snapshot_info.h"
 #include "../snapshot/snapshot_swap.h"
 #include "datadir.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
 #include <holdfast/file_user.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
+#include <holdfast/storage.h>
 
 #include <dirent.h>
 #include <errno.h>
@@ -17,6 +22,7 @@
 #include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 

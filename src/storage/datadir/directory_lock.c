@@ -5,7 +5,10 @@
  * process that asks, where a pid stored in the file would name some other process. */
 #include "../crash_point.h"
 #include "../files.h"
+#include "../lmdb/lmdb_env.h"
 #include "datadir.h"
+
+#include <holdfast/err.h>
 
 #include <errno.h>
 #include <fcntl.h>

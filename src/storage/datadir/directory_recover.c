@@ -10,22 +10,35 @@
  * deleted, so that the state fits both logs. */
 #include "../crash_point.h"
 #include "../files.h"
+#include "../lmdb/lmdb_env.h"
+#include "../lmdb/lmdb_txn.h"
 #include "../lmdb/log_row.h"
 #include "../lmdb/meta_read.h"
 #include "../lmdb_internals/page_check.h"
+#include "../lmdb_internals/reader_table.h"
 #include "../meta_rows.h"
 #include "../snapshot/snapshot_swap.h"
 #include "datadir.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/blob.h>
 #include <holdfast/clock.h>
+#include <holdfast/cluster_version.h>
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
+#include <holdfast/raft.h>
 #include <holdfast/readonly.h>
+#include <holdfast/storage.h>
 #include <holdfast/text.h>
+#include <holdfast/verify.h>
+#include <holdfast/wire.h>
 
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <lmdb.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #define LOG_FILE "log/data.mdb"

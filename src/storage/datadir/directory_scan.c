@@ -3,18 +3,24 @@
 #include "../disk_size.h"
 #include "../files.h"
 #include "../format_version.h"
+#include "../lmdb/lmdb_env.h"
 #include "../lmdb_internals/page_check.h"
-#include "../meta_rows.h"
+#include "../snapshot/snapshot_info.h"
 #include "../snapshot/snapshot_swap.h"
 #include "../value_checksum.h"
 #include "datadir.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/formats.h>
 #include <holdfast/readonly.h>
+#include <holdfast/storage.h>
 
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 static void classify_entry(struct directory_scan *out, const char *path, const char *name)

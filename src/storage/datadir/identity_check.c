@@ -3,13 +3,19 @@
  * never use it. */
 #include "../files.h"
 #include "../format_version.h"
+#include "../lmdb/lmdb_env.h"
 #include "../lmdb/meta_read.h"
 #include "../meta_rows.h"
 #include "datadir.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/formats.h>
 #include <holdfast/panic.h>
 #include <holdfast/readonly.h>
+#include <holdfast/storage.h>
 #include <holdfast/text.h>
+#include <holdfast/wire.h>
 
 #include <errno.h>
 #include <inttypes.h>

@@ -4,15 +4,22 @@
  * work on it.  It has this node's identity but not its vote, so the row `removed` keeps a node from
  * starting on it. */
 #include "../files.h"
+#include "../lmdb/lmdb_env.h"
+#include "../lmdb/lmdb_txn.h"
 #include "../lmdb/log_row.h"
 #include "../meta_rows.h"
 #include "../snapshot/snapshot_swap.h"
 #include "datadir.h"
 
+#include <holdfast/err.h>
 #include <holdfast/log.h>
+#include <holdfast/raft.h>
+#include <holdfast/storage.h>
+#include <holdfast/wire.h>
 
 #include <errno.h>
 #include <inttypes.h>
+#include <lmdb.h>
 #include <stdio.h>
 
 struct entry_copy {

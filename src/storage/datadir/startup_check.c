@@ -4,17 +4,25 @@
  * process before has left the file CHECK: it met damage, or crashed.  Errors that are not damage,
  * such as missing permissions or another format, are left to the code that opens the files. */
 #include "../files.h"
+#include "../lmdb/lmdb_env.h"
 #include "../lmdb/log_row.h"
 #include "../lmdb_internals/page_check.h"
 #include "../snapshot/snapshot_private.h"
 #include "../snapshot/snapshot_swap.h"
 #include "datadir.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
 #include <holdfast/panic.h>
+#include <holdfast/raft.h>
+#include <holdfast/storage.h>
+#include <holdfast/verify.h>
+#include <holdfast/wire.h>
 
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 

@@ -5,19 +5,25 @@
  * are shared with another file, a commit has moved them, fallocate takes no blocks, or a write to
  * allocated blocks lacks space.  The ballast file keeps that knowledge across restarts. */
 #include "allocation.h"
+
 #include "../disk_size.h"
 #include "../files.h"
+#include "../lmdb_internals/page_access.h"
 #include "ballast.h"
+#include "lmdb_env.h"
+#include "loop_reader.h"
 #include "pinned_pages.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/clock.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
+#include <holdfast/shortage.h>
 
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
+#include <lmdb.h>
 #include <stdio.h>
 #include <sys/param.h>
 #include <sys/stat.h>

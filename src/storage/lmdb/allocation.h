@@ -19,8 +19,9 @@
 #ifndef STORAGE_LMDB_ALLOCATION_H
 #define STORAGE_LMDB_ALLOCATION_H
 
-#include "lmdb_env.h"
+#include <holdfast/storage.h>
 
+#include <lmdb.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>

@@ -7,12 +7,13 @@
  * that once a quota or its space for metadata is used up.  Removing a file is always allowed.  So a
  * ballast that cannot be shortened is removed, and made again with the smaller size. */
 #include "ballast.h"
+
 #include "../files.h"
 #include "lmdb_env.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/blob.h>
 #include <holdfast/clock.h>
-#include <holdfast/panic.h>
 
 #include <errno.h>
 #include <fcntl.h>

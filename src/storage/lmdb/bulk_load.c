@@ -1,13 +1,18 @@
 /* bulk_load.c - appends in small transactions.  The disk writes one while the next is built, so
  * memory stays bounded, and the log's flushes never queue behind more than one. */
 #include "bulk_load.h"
+
 #include "../crash_point.h"
 #include "../files.h"
 #include "../lmdb_internals/paced_flush.h"
+#include "../lmdb_internals/reader_table.h"
 #include "allocation.h"
 #include "long_keys.h"
 
+#include <holdfast/storage.h>
+
 #include <errno.h>
+#include <lmdb.h>
 #include <sys/param.h>
 #include <unistd.h>
 

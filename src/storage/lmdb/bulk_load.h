@@ -3,9 +3,13 @@
 #ifndef STORAGE_LMDB_BULK_LOAD_H
 #define STORAGE_LMDB_BULK_LOAD_H
 
+#include "lmdb_env.h"
 #include "lmdb_txn.h"
 
+#include <holdfast/err.h>
 #include <holdfast/row_stream.h>
+
+#include <lmdb.h>
 
 struct bulk_load {
     MDB_env *env; /* NULL: closed */

@@ -10,15 +10,23 @@
  * small commits list them right afterwards.  After a crash in between, the next start finds them.
  */
 #include "committer.h"
+
+#include "../lmdb_internals/lmdb_numbers.h"
 #include "../lmdb_internals/lmdb_private.h"
 #include "../lmdb_internals/paced_flush.h"
+#include "../lmdb_internals/page_access.h"
 #include "../lmdb_internals/page_check.h"
+#include "lmdb_env.h"
+#include "loop_reader.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/blob.h>
 #include <holdfast/clock.h>
 #include <holdfast/log.h>
+#include <holdfast/storage.h>
 
 #include <errno.h>
+#include <lmdb.h>
 #include <stdlib.h>
 #include <sys/param.h>
 

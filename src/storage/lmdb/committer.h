@@ -6,6 +6,9 @@
 #include "allocation.h"
 #include "lmdb_txn.h"
 
+#include <holdfast/err.h>
+
+#include <lmdb.h>
 #include <stdatomic.h>
 #include <stdint.h>
 

@@ -1,8 +1,12 @@
 /* lmdb_env.c - opens LMDB environments with fully synchronous commits, detects truncated files, and
  * translates LMDB's error codes into ours, with advice for the operator. */
 #include "lmdb_env.h"
+
 #include "../files.h"
 #include "../lmdb_internals/env_files.h"
+#include "../lmdb_internals/page_access.h"
+#include "../lmdb_internals/reader_table.h"
+#include "loop_reader.h"
 
 #include <holdfast/log.h>
 #include <holdfast/memory_limit.h>

@@ -2,10 +2,9 @@
 #ifndef STORAGE_LMDB_LMDB_ENV_H
 #define STORAGE_LMDB_LMDB_ENV_H
 
-#include "../lmdb_internals/page_access.h"
-#include "../lmdb_internals/reader_table.h"
-#include "loop_reader.h"
-
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/shortage.h>
 #include <holdfast/storage.h>
 
 #include <lmdb.h>

@@ -1,10 +1,16 @@
 /* lmdb_txn.c - a write transaction with a sticky error.  The first failure aborts the transaction
  * and turns later calls into no-ops. */
 #include "lmdb_txn.h"
+
 #include "../lmdb_internals/lmdb_private.h"
+#include "../lmdb_internals/page_access.h"
 #include "../value_checksum.h"
+#include "loop_reader.h"
 
 #include <holdfast/panic.h>
+#include <holdfast/shortage.h>
+
+#include <lmdb.h>
 
 /* Records the first failure and aborts the transaction. */
 static void check(struct lmdb_txn *txn, int code)

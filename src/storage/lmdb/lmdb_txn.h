@@ -12,6 +12,12 @@
 #include "../lmdb_internals/lmdb_numbers.h"
 #include "lmdb_env.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/storage.h>
+
+#include <lmdb.h>
+
 struct lmdb_txn {
     MDB_txn *txn;    /* NULL once it has failed or ended */
     int code;        /* of the first failure; 0: none */

@@ -8,22 +8,34 @@
 #include "../files.h"
 #include "../lmdb_internals/env_files.h"
 #include "../lmdb_internals/page_check.h"
+#include "../lmdb_internals/reader_table.h"
 #include "../meta_rows.h"
 #include "../term_runs.h"
 #include "../writer_thread.h"
+#include "allocation.h"
 #include "bulk_load.h"
 #include "committer.h"
 #include "lmdb_env.h"
+#include "lmdb_txn.h"
 #include "log_row.h"
+#include "loop_reader.h"
 #include "meta_read.h"
 #include "page_waits.h"
 #include "pinned_pages.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/job_queue.h>
 #include <holdfast/log.h>
 #include <holdfast/memory_limit.h>
 #include <holdfast/panic.h>
+#include <holdfast/raft.h>
+#include <holdfast/shortage.h>
+#include <holdfast/storage.h>
 #include <holdfast/text.h>
+#include <holdfast/wire.h>
 
+#include <lmdb.h>
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -1,8 +1,13 @@
 /* log_row.c - packs log entries into rows.  A row needs no checksum of its own: a wrong count or
  * size yields records that do not match theirs. */
 #include "log_row.h"
-#include "../lmdb_internals/page_access.h"
 
+#include "../lmdb_internals/page_access.h"
+#include "lmdb_env.h"
+
+#include <holdfast/wire.h>
+
+#include <lmdb.h>
 #include <stdlib.h>
 #include <sys/param.h>
 

@@ -13,7 +13,15 @@
 #ifndef STORAGE_LMDB_LOG_ROW_H
 #define STORAGE_LMDB_LOG_ROW_H
 
+#include "../lmdb_internals/lmdb_numbers.h"
 #include "lmdb_txn.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/raft.h>
+#include <holdfast/storage.h>
+
+#include <lmdb.h>
 
 /* 16 pages with LMDB's header, so that later rows fit into the holes that freed ones leave.  A row
  * with a single entry may be larger. */

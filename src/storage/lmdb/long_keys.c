@@ -17,10 +17,17 @@
  * A row that is too large to share a page, with a key of any length, has only an id as its value.
  * The record with that id (parts.h) has the format of a leaf, so it can be verified by itself. */
 #include "long_keys.h"
+
 #include "../lmdb_internals/page_access.h"
 #include "../value_checksum.h"
+#include "lmdb_env.h"
 
+#include <holdfast/err.h>
+#include <holdfast/wire.h>
+
+#include <lmdb.h>
 #include <sha256.h>
+#include <string.h>
 #include <unistd.h>
 
 enum {

@@ -10,6 +10,13 @@
 #define STORAGE_LMDB_LONG_KEYS_H
 
 #include "../lmdb_internals/parts.h"
+#include "lmdb_txn.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/limits.h>
+#include <holdfast/storage.h>
+
+#include <lmdb.h>
 
 enum {
     KEY_SEGMENTS_MAX = (STATE_KEY_MAX + KEY_SEGMENT_SIZE - 1) / KEY_SEGMENT_SIZE,

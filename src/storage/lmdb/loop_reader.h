@@ -8,6 +8,7 @@
 
 #include <lmdb.h>
 #include <stdbool.h>
+#include <stddef.h>
 
 /* Gives `env` such a reader, once its databases are open.  0 or LMDB's code. */
 int loop_reader_attach(MDB_env *env);

@@ -4,16 +4,23 @@
  * asks for a renamed row finds none, though, and many rows are optional.  So each start verifies
  * all rows, and that there are as many as LMDB has counted. */
 #include "meta_read.h"
+
 #include "../format_version.h"
 #include "../lmdb_internals/page_check.h"
 #include "../lmdb_internals/parts.h"
+#include "../lmdb_internals/reader_table.h"
 #include "../value_checksum.h"
+#include "lmdb_env.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/formats.h>
 #include <holdfast/panic.h>
 #include <holdfast/text.h>
 
 #include <ctype.h>
+#include <lmdb.h>
 #include <stdio.h>
+#include <string.h>
 
 enum err meta_fail_foreign(const char *path, char *message)
 {

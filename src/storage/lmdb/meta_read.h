@@ -2,7 +2,10 @@
 #ifndef STORAGE_LMDB_META_READ_H
 #define STORAGE_LMDB_META_READ_H
 
-#include "lmdb_env.h"
+#include <holdfast/err.h>
+#include <holdfast/storage.h>
+
+#include <lmdb.h>
 
 /* One row, without its checksum.  ERR_NOT_FOUND; ERR_CORRUPT: it does not match its checksum. */
 MUST_CHECK enum err meta_get_row(MDB_txn *txn, MDB_dbi meta, const char *key,

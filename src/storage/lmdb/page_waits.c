@@ -2,9 +2,9 @@
  * A gap without a read from the disk means that the thread was preempted, and less work would not
  * help.  A wait for a page that was requested ahead is no major fault, so blocks count too. */
 #include "page_waits.h"
-#include "../lmdb_internals/page_access.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/storage.h>
 
 #include <sys/resource.h>
 

@@ -1,8 +1,14 @@
 /* pinned_pages.c - finds the oldest reader, and counts the pages freed since it began. */
 #include "pinned_pages.h"
 
+#include "../lmdb_internals/page_access.h"
+#include "../lmdb_internals/reader_table.h"
+#include "lmdb_env.h"
+#include "loop_reader.h"
+
 #include <holdfast/log.h>
 
+#include <lmdb.h>
 #include <sys/param.h>
 
 struct readers {

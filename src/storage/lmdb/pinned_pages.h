@@ -6,7 +6,9 @@
 #ifndef STORAGE_LMDB_PINNED_PAGES_H
 #define STORAGE_LMDB_PINNED_PAGES_H
 
-#include "lmdb_env.h"
+#include <holdfast/storage.h>
+
+#include <lmdb.h>
 
 /* Zeroed for each new environment. */
 struct pinned_pages {

@@ -1,11 +1,17 @@
 /* prefetch.c - one thread is enough to keep a disk busy: it asks the kernel for a batch of pages,
  * and only then waits for each. */
 #include "prefetch.h"
+
 #include "../lmdb_internals/cold_pages.h"
 #include "../lmdb_internals/parts.h"
 #include "../writer_thread.h"
+#include "lmdb_env.h"
+
+#include <holdfast/job_queue.h>
+#include <holdfast/limits.h>
 
 #include <fcntl.h>
+#include <lmdb.h>
 #include <stdlib.h>
 #include <unistd.h>
 

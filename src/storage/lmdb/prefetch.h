@@ -5,6 +5,11 @@
 
 #include "state_env.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/storage.h>
+
+#include <lmdb.h>
+
 /* The loop sets `store` and `wake`.  Other threads leave all fields zero, and call posix_fadvise
  * themselves. */
 struct prefetcher {

@@ -1,20 +1,29 @@
 /* readonly.c - opens a log or a state read-only, for inspect and doctor.  It reads through LMDB and
  * trusts little: keys must ascend, and a bad checksum is reported to the callback without ending
  * the scan. */
+#include <holdfast/readonly.h>
+
 #include "../format_version.h"
+#include "../lmdb_internals/page_access.h"
 #include "../lmdb_internals/page_check.h"
+#include "../lmdb_internals/parts.h"
+#include "../lmdb_internals/reader_table.h"
 #include "../snapshot/snapshot_private.h"
 #include "../value_checksum.h"
+#include "lmdb_env.h"
 #include "log_row.h"
 #include "long_keys.h"
 #include "meta_read.h"
+#include "state_env.h"
 
-#include <holdfast/readonly.h>
+#include <holdfast/formats.h>
 #include <holdfast/text.h>
 
 #include <errno.h>
+#include <lmdb.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 
 struct readonly {

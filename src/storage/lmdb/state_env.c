@@ -1,8 +1,15 @@
 /* state_env.c - opens the state's environment with its databases, and counts references to it.  An
  * environment that a snapshot has replaced stays open for as long as a thread still reads it. */
 #include "state_env.h"
-#include "../meta_rows.h"
 
+#include "../lmdb_internals/reader_table.h"
+#include "../meta_rows.h"
+#include "loop_reader.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/formats.h>
+
+#include <lmdb.h>
 #include <stdlib.h>
 
 const char *const state_table_names[STATE_DATABASES] = {

@@ -3,8 +3,13 @@
 #ifndef STORAGE_LMDB_STATE_ENV_H
 #define STORAGE_LMDB_STATE_ENV_H
 
+#include "lmdb_env.h"
 #include "lmdb_txn.h"
 
+#include <holdfast/err.h>
+#include <holdfast/storage.h>
+
+#include <lmdb.h>
 #include <stdatomic.h>
 
 struct state_env {

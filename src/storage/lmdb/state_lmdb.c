@@ -7,20 +7,31 @@
 #include "../lmdb_internals/lmdb_private.h"
 #include "../lmdb_internals/paced_flush.h"
 #include "../lmdb_internals/page_access.h"
+#include "../lmdb_internals/parts.h"
 #include "../lmdb_internals/readahead.h"
 #include "../snapshot/snapshot_swap.h"
 #include "../value_checksum.h"
 #include "../writer_thread.h"
+#include "allocation.h"
 #include "committer.h"
+#include "lmdb_env.h"
+#include "lmdb_txn.h"
 #include "long_keys.h"
+#include "loop_reader.h"
 #include "page_waits.h"
 #include "pinned_pages.h"
 #include "prefetch.h"
 #include "state_env.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/job_queue.h>
+#include <holdfast/limits.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
+#include <holdfast/storage.h>
 
+#include <lmdb.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>

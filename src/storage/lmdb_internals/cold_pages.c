@@ -1,8 +1,10 @@
 /* cold_pages.c - descends a tree as LMDB does, but asks the kernel before it touches the leaf.
  * Branches are few and stay in memory; asking for each would double the cost of a get. */
 #include "cold_pages.h"
+
 #include "page_format.h"
 
+#include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>
 

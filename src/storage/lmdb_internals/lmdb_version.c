@@ -4,10 +4,14 @@
 #include "../lmdb/lmdb_env.h"
 #include "page_format.h"
 
+#include <holdfast/err.h>
 #include <holdfast/readonly.h>
+#include <holdfast/storage.h>
 
 #include <errno.h>
 #include <fcntl.h>
+#include <lmdb.h>
+#include <string.h>
 #include <unistd.h>
 
 /* In every version, the magic number and a version follow the page's header, whose size varies.

@@ -1,4 +1,6 @@
 /* page_access.c - reads leaf pages and the free list in LMDB's map. */
+#include "page_access.h"
+
 #include "../lmdb/lmdb_env.h"
 #include "page_format.h"
 
@@ -6,6 +8,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 

@@ -2,7 +2,7 @@
 #ifndef STORAGE_LMDB_INTERNALS_PAGE_ACCESS_H
 #define STORAGE_LMDB_INTERNALS_PAGE_ACCESS_H
 
-#include <holdfast/storage.h>
+#include <holdfast/blob.h>
 
 #include <lmdb.h>
 

@@ -3,9 +3,9 @@
 #define STORAGE_LMDB_INTERNALS_PAGE_FORMAT_H
 
 #include "lmdb_numbers.h"
-#include "page_access.h"
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 #include <string.h>
 

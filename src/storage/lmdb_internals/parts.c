@@ -11,9 +11,15 @@
  *
  * A new record gets the highest id, so parts are always appended, and fill their leaves. */
 #include "parts.h"
+
+#include "../lmdb/lmdb_env.h"
 #include "page_format.h"
 #include "readahead.h"
 
+#include <holdfast/storage.h>
+
+#include <lmdb.h>
+#include <string.h>
 #include <sys/param.h>
 
 enum {

@@ -7,6 +7,10 @@
 
 #include "../lmdb/lmdb_txn.h"
 
+#include <holdfast/blob.h>
+
+#include <lmdb.h>
+
 struct readahead;
 
 /* An id is shorter than a checksum, so its size distinguishes it from every stored value. */

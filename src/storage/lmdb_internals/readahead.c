@@ -2,11 +2,15 @@
  * requests pages before they are needed.  A table's leaves are scattered over the file, so the next
  * ones are found through the tree.  These calls are only hints, so their errors are ignored. */
 #include "readahead.h"
+
+#include "../lmdb/lmdb_env.h"
 #include "cold_pages.h"
 #include "page_format.h"
 
 #include <holdfast/memory_limit.h>
 
+#include <lmdb.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <sys/param.h>
 #include <unistd.h>

@@ -9,6 +9,11 @@
 
 #include "../lmdb/state_env.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/storage.h>
+
+#include <lmdb.h>
+
 /* Sets env->exceeds_memory above half of the process's memory, and clears it below 40 %.  `txn` is
  * read-only. */
 void readahead_adjust(struct state_env *env, MDB_txn *txn, uint64_t used_bytes);

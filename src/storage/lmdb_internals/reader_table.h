@@ -4,6 +4,7 @@
 
 #include <lmdb.h>
 #include <stdbool.h>
+#include <stddef.h>
 
 /* Always use these instead of mdb_env_create and mdb_env_close. */
 int lmdb_env_create(MDB_env **out);

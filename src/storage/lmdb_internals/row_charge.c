@@ -4,8 +4,11 @@
 #include "../lmdb/long_keys.h"
 #include "../value_checksum.h"
 #include "page_format.h"
+#include "parts.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/limits.h>
+#include <holdfast/storage.h>
 
 #include <sys/param.h>
 

@@ -2,14 +2,18 @@
  * Data has the same form as in LMDB, so the same checksums detect a flipped bit.  In tests,
  * tests/support/memory_faults.c controls when jobs are written and what a crash loses. */
 #include "memory_disk.h"
+
 #include "../meta_rows.h"
 #include "../snapshot/state_stream.h"
 #include "../value_checksum.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/formats.h>
+#include <holdfast/mark_row.h>
 #include <holdfast/panic.h>
 
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
 /* ---- space */

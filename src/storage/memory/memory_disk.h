@@ -2,7 +2,13 @@
 #ifndef STORAGE_MEMORY_MEMORY_DISK_H
 #define STORAGE_MEMORY_MEMORY_DISK_H
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/raft.h>
+#include <holdfast/row_stream.h>
+#include <holdfast/storage.h>
 #include <holdfast/verify.h>
+#include <holdfast/wire.h>
 
 #include <bsd/sys/tree.h>
 

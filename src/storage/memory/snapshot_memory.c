@@ -5,9 +5,17 @@
 #include "memory_disk.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/job_queue.h>
+#include <holdfast/limits.h>
 #include <holdfast/panic.h>
+#include <holdfast/row_stream.h>
+#include <holdfast/storage.h>
+#include <holdfast/verify.h>
 
 #include <stdlib.h>
+#include <string.h>
 
 enum { SYNC_EVERY = 4096 };
 

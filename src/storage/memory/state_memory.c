@@ -3,9 +3,16 @@
 #include "../value_checksum.h"
 #include "memory_disk.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/job_queue.h>
 #include <holdfast/panic.h>
+#include <holdfast/raft.h>
+#include <holdfast/row_stream.h>
+#include <holdfast/storage.h>
 
 #include <stdlib.h>
+#include <string.h>
 
 enum { DEFAULT_BYTES_LOG2 = 36 }; /* as the LMDB store's map */
 

@@ -1,11 +1,22 @@
 /* snapshot_file.c - verifies a backup, or the data file of a state, and reads it in place. */
+#include "../lmdb/lmdb_env.h"
+#include "../lmdb/state_env.h"
 #include "../lmdb_internals/page_check.h"
 #include "snapshot_private.h"
+#include "state_stream.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
 #include <holdfast/progress.h>
+#include <holdfast/row_stream.h>
+#include <holdfast/storage.h>
+#include <holdfast/verify.h>
+#include <holdfast/wire.h>
 
 #include <errno.h>
 #include <fcntl.h>
+#include <lmdb.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>
 

@@ -1,12 +1,14 @@
 /* snapshot_info.c - writes and parses `info`, the text file with an incoming snapshot's description
  * and progress.  The file is replaced atomically, by a rename. */
 #include "snapshot_info.h"
+
 #include "../files.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #define INFO_FILE INCOMING_DIRECTORY "/info"

@@ -2,7 +2,8 @@
 #ifndef STORAGE_SNAPSHOT_SNAPSHOT_INFO_H
 #define STORAGE_SNAPSHOT_SNAPSHOT_INFO_H
 
-#include <holdfast/storage.h>
+#include <holdfast/err.h>
+#include <holdfast/wire.h>
 
 #define INCOMING_DIRECTORY "snapshot.incoming"
 #define SNAPSHOT_INFO_FORMAT "holdfast-snapshot 9" /* changes only with STATE_FORMAT */

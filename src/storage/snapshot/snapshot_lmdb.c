@@ -3,14 +3,23 @@
  *
  * It reads the state only in its own LMDB read transaction, in an environment to which it holds a
  * reference.  It shares nothing else with the other threads. */
+#include "../lmdb/lmdb_env.h"
+#include "../lmdb/state_env.h"
 #include "../writer_thread.h"
 #include "snapshot_private.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/blob.h>
 #include <holdfast/clock.h>
+#include <holdfast/err.h>
+#include <holdfast/job_queue.h>
+#include <holdfast/limits.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
+#include <holdfast/storage.h>
+#include <holdfast/verify.h>
 
+#include <lmdb.h>
 #include <stdlib.h>
 #include <unistd.h>
 

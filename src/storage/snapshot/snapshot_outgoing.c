@@ -5,15 +5,26 @@
 #include "../crash_point.h"
 #include "../disk_size.h"
 #include "../files.h"
+#include "../lmdb/lmdb_env.h"
+#include "../lmdb/state_env.h"
+#include "../lmdb_internals/page_access.h"
 #include "../writer_thread.h"
 #include "snapshot_private.h"
 #include "snapshot_swap.h"
+#include "state_stream.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
 #include <holdfast/log.h>
+#include <holdfast/row_stream.h>
+#include <holdfast/storage.h>
+#include <holdfast/verify.h>
 
 #include <errno.h>
 #include <fcntl.h>
+#include <lmdb.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
 enum {

@@ -8,6 +8,11 @@
 #include "snapshot_info.h"
 #include "state_stream.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/row_stream.h>
+#include <holdfast/shortage.h>
+#include <holdfast/storage.h>
 #include <holdfast/verify.h>
 
 /* ---- snapshot_outgoing.c: a snapshot of the live state, readable at any offset.  Snapshot

@@ -5,17 +5,23 @@
  * the state's applied index is below that index, the swap must be completed: the same transaction
  * removed entries that the old state would need. */
 #include "snapshot_swap.h"
+
 #include "../crash_point.h"
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
 #include "../lmdb/meta_read.h"
 #include "../meta_rows.h"
+#include "snapshot_info.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
+#include <holdfast/raft.h>
+#include <holdfast/shortage.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>
+#include <string.h>
 
 const char *set_aside_folder(unsigned slot)
 {

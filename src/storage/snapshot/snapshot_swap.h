@@ -2,7 +2,8 @@
 #ifndef STORAGE_SNAPSHOT_SNAPSHOT_SWAP_H
 #define STORAGE_SNAPSHOT_SNAPSHOT_SWAP_H
 
-#include "snapshot_info.h"
+#include <holdfast/err.h>
+#include <holdfast/storage.h>
 
 #define STATE_DIRECTORY "state"
 #define DISCARDED_FILE "state/discarded" /* was data.mdb; emptied to make space for a snapshot */

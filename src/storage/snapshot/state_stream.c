@@ -1,8 +1,13 @@
 /* state_stream.c - connects the codec (row_stream.h) with a state store and the verifier. */
+#include "state_stream.h"
+
 #include "../format_version.h"
 #include "snapshot_private.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/formats.h>
 #include <holdfast/text.h>
+#include <holdfast/wire.h>
 
 #include <inttypes.h>
 

@@ -2,6 +2,9 @@
 #ifndef STORAGE_SNAPSHOT_STATE_STREAM_H
 #define STORAGE_SNAPSHOT_STATE_STREAM_H
 
+#include <holdfast/err.h>
+#include <holdfast/row_stream.h>
+#include <holdfast/storage.h>
 #include <holdfast/verify.h>
 
 /* Visits the rows that belong in a stream, from the table and key of `from` on; NULL: all. */

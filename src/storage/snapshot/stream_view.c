@@ -2,6 +2,11 @@
  * and then scans one.  That takes 16 bytes of memory per run, and no disk space. */
 #include "snapshot_private.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/row_stream.h>
+#include <holdfast/storage.h>
+
 #include <stdlib.h>
 #include <sys/param.h>
 

@@ -5,16 +5,23 @@
  * and its checksum is added to a total.  The rows of `meta` record what the totals must be.  Only a
  * file that has passed all that is opened with LMDB, so that the state machine can try to load it.
  */
+#include <holdfast/verify.h>
+
 #include "../format_version.h"
+#include "../lmdb/lmdb_env.h"
 #include "../lmdb/long_keys.h"
+#include "../lmdb/state_env.h"
 #include "../lmdb_internals/page_check.h"
 #include "../meta_rows.h"
 #include "../value_checksum.h"
+#include "snapshot_info.h"
 #include "snapshot_private.h"
 
+#include <holdfast/formats.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>
+#include <string.h>
 
 void verifier_init(struct verifier *verifier, const struct state_checks *checks)
 {

@@ -3,9 +3,11 @@
 #ifndef TOOLS_CERT_CERT_H
 #define TOOLS_CERT_CERT_H
 
-#include <holdfast/command_line.h>
+#include <holdfast/limits.h>
 
 #include <openssl/x509.h>
+#include <stdbool.h>
+#include <stdint.h>
 
 enum { CERT_PATH_MAX = 4096, CERT_NAMES_MAX = 32 };
 

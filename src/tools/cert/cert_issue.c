@@ -6,15 +6,19 @@
 #include "cert.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/command_line.h>
 #include <holdfast/secret_file.h>
 #include <holdfast/shortage.h>
 #include <holdfast/text.h>
+#include <holdfast/values.h>
 
 #include <errno.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>

@@ -2,7 +2,10 @@
  * revoke. */
 #include "cert.h"
 
+#include <holdfast/command_line.h>
 #include <holdfast/tools.h>
+
+#include <string.h>
 
 #define AT(member) .at = offsetof(struct cert_options, member)
 #define YEAR_MS (365ULL * 24 * 60 * 60 * 1000)

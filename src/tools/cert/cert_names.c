@@ -1,8 +1,12 @@
 /* cert_names.c - the names and addresses in a certificate, as people write them. */
 #include "cert.h"
 
+#include <holdfast/values.h>
+
 #include <arpa/inet.h>
 #include <openssl/x509v3.h>
+#include <stdio.h>
+#include <string.h>
 
 /* "db1.example.com", "*.example.com": letters, digits, dots, dashes and underscores. */
 static bool is_host(const char *text)

@@ -2,6 +2,8 @@
 #include "cert.h"
 
 #include <holdfast/address.h>
+#include <holdfast/blob.h>
+#include <holdfast/command_line.h>
 #include <holdfast/hex.h>
 #include <holdfast/text.h>
 
@@ -11,6 +13,8 @@
 #include <openssl/pem.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
+#include <stdio.h>
+#include <string.h>
 #include <time.h>
 #include <unistd.h>
 

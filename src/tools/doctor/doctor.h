@@ -3,16 +3,18 @@
 #ifndef TOOLS_DOCTOR_DOCTOR_H
 #define TOOLS_DOCTOR_DOCTOR_H
 
-#include "../offline.h"
-#include "../readonly_walk.h"
-
+#include <holdfast/client.h>
 #include <holdfast/connect.h>
 #include <holdfast/json.h>
+#include <holdfast/limits.h>
 #include <holdfast/node.h>
+#include <holdfast/options.h>
 #include <holdfast/overload.h>
+#include <holdfast/raft.h>
 #include <holdfast/readonly.h>
-#include <holdfast/text.h>
+#include <holdfast/wire.h>
 
+#include <stdio.h>
 #include <string.h>
 
 /* ---- doctor_report.c: findings */

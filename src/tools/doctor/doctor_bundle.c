@@ -2,8 +2,13 @@
  * key, a value or a secret, so nothing has to be filtered out. */
 #include "doctor.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/client.h>
 #include <holdfast/clock.h>
+#include <holdfast/command_line.h>
+#include <holdfast/json.h>
 #include <holdfast/shortage.h>
+#include <holdfast/text.h>
 
 #include <cjson/cJSON.h>
 #include <errno.h>

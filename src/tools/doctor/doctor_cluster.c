@@ -2,11 +2,23 @@
 #include "doctor.h"
 
 #include <holdfast/api.h>
+#include <holdfast/blob.h>
+#include <holdfast/client.h>
 #include <holdfast/clock.h>
+#include <holdfast/command_line.h>
+#include <holdfast/connect.h>
 #include <holdfast/json_tree.h>
+#include <holdfast/limits.h>
+#include <holdfast/node.h>
+#include <holdfast/overload.h>
+#include <holdfast/text.h>
+#include <holdfast/wire.h>
 
+#include <cjson/cJSON.h>
 #include <poll.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum { SAMPLES_MAX = 3, LINK_SAMPLES_MAX = 5, RESAMPLE_MS = 700 };
 

@@ -4,10 +4,16 @@
 
 #include <holdfast/address.h>
 #include <holdfast/arithmetic.h>
+#include <holdfast/client.h>
+#include <holdfast/limits.h>
+#include <holdfast/raft.h>
+#include <holdfast/text.h>
 #include <holdfast/wire.h>
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum { BACKUP_AGE_MAX_HOURS = 48 };
 

@@ -1,12 +1,24 @@
 /* doctor_directory.c - checks a data directory's files and its two environments. */
+#include "../offline.h"
 #include "doctor.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/command_line.h>
+#include <holdfast/err.h>
+#include <holdfast/panic.h>
+#include <holdfast/readonly.h>
 #include <holdfast/server.h>
+#include <holdfast/shortage.h>
+#include <holdfast/storage.h>
+#include <holdfast/text.h>
+#include <holdfast/wire.h>
 
 #include <errno.h>
 #include <inttypes.h>
 #include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 /* ---- layout */

@@ -4,6 +4,8 @@
 
 #include <holdfast/peer.h>
 
+#include <string.h>
+
 static bool has_cluster_id(const struct observed_cluster *cluster, const struct observed_node *node)
 {
     return node->responds && (cluster->id[0] == '\0' || strcmp(node->cluster, cluster->id) == 0);

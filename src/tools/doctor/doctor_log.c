@@ -1,9 +1,16 @@
 /* doctor_log.c - the log: every record's checksum, no gaps, no decreasing terms. */
+#include "../readonly_walk.h"
 #include "doctor.h"
 
+#include <holdfast/err.h>
 #include <holdfast/progress.h>
+#include <holdfast/raft.h>
+#include <holdfast/readonly.h>
+#include <holdfast/text.h>
+#include <holdfast/wire.h>
 
 #include <inttypes.h>
+#include <stdio.h>
 
 enum { DAMAGE_SHOWN_MAX = 10 };
 

@@ -1,11 +1,20 @@
 /* doctor_main.c - parses the flags of `holdfast doctor`, and chooses between checking a data
  * directory, a backup and a cluster. */
+#include "../offline.h"
 #include "doctor.h"
 
 #include <holdfast/backup_file.h>
+#include <holdfast/command_line.h>
+#include <holdfast/connect.h>
+#include <holdfast/err.h>
+#include <holdfast/options.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/text.h>
 #include <holdfast/tools.h>
+#include <holdfast/when.h>
 
 #include <inttypes.h>
+#include <stdio.h>
 
 struct command_options {
     const char *data_dir, *id, *bundle, *backup;

@@ -2,10 +2,17 @@
  * earlier faults, free space, and processes that hold read transactions. */
 #include "doctor.h"
 
+#include <holdfast/err.h>
 #include <holdfast/mark_row.h>
+#include <holdfast/raft.h>
+#include <holdfast/readonly.h>
+#include <holdfast/storage.h>
+#include <holdfast/text.h>
 
 #include <inttypes.h>
 #include <poll.h>
+#include <stdio.h>
+#include <string.h>
 
 /* ---- identity */
 

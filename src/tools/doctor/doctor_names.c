@@ -2,6 +2,11 @@
  * such a name out of the commands that doctor advises. */
 #include "doctor.h"
 
+#include <holdfast/limits.h>
+
+#include <stdio.h>
+#include <string.h>
+
 static bool have_same_name(const struct observed_member *a, const struct observed_member *b)
 {
     return a->name[0] != '\0' && strcmp(a->name, b->name) == 0;

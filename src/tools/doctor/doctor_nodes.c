@@ -2,7 +2,12 @@
  * nodes' disks, clocks and versions compare. */
 #include "doctor.h"
 
+#include <holdfast/overload.h>
+#include <holdfast/text.h>
+
 #include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
 
 enum {
     CLOCKS_APART_MS = 1000,

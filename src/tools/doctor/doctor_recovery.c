@@ -2,6 +2,10 @@
  * founds a cluster, so advice that names two nodes would end in two clusters. */
 #include "doctor.h"
 
+#include <holdfast/raft.h>
+
+#include <string.h>
+
 bool doctor_is_better_to_recover(struct raft_position a, const char *a_key, struct raft_position b,
                                  const char *b_key)
 {

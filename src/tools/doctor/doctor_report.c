@@ -1,10 +1,18 @@
 /* doctor_report.c - prints findings as text or JSON lines, and counts them for the summary and the
  * exit status. */
+#include "../offline.h"
 #include "doctor.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/command_line.h>
+#include <holdfast/json.h>
+#include <holdfast/panic.h>
 #include <holdfast/progress.h>
+#include <holdfast/readonly.h>
+#include <holdfast/text.h>
 
 #include <stdarg.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 enum { FINDING_TEXT_MAX = 2048 };

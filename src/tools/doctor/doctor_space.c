@@ -1,9 +1,15 @@
 /* doctor_space.c - reports a running node's space, and warns before writes are refused. */
 #include "doctor.h"
 
+#include <holdfast/client.h>
+#include <holdfast/panic.h>
 #include <holdfast/server.h>
+#include <holdfast/text.h>
+#include <holdfast/wire.h>
 
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum {
     UNUSED_BYTES_MIN = 64 * 1024 * 1024, /* a defragmentation is worthwhile from here on, */

@@ -2,6 +2,13 @@
  * Neither terms nor revisions say whose data matters, so the advice prefers neither. */
 #include "doctor.h"
 
+#include <holdfast/client.h>
+#include <holdfast/limits.h>
+#include <holdfast/text.h>
+
+#include <stdio.h>
+#include <string.h>
+
 /* The first node of this cluster that knows a leader and is not fenced, or NULL. */
 static const struct observed_node *find_serving(const struct observed_cluster *all, const char *id)
 {

@@ -1,11 +1,21 @@
 /* doctor_state.c - runs the state verifier on a data directory, and turns its results into
  * findings. */
+#include "../readonly_walk.h"
 #include "doctor.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/kv.h>
 #include <holdfast/node.h>
 #include <holdfast/progress.h>
+#include <holdfast/readonly.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
+#include <holdfast/text.h>
+#include <holdfast/verify.h>
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 enum { DAMAGE_SHOWN_MAX = 10, KEY_SHOWN_MAX = 128 };

@@ -4,9 +4,13 @@
  * through any endpoint. */
 #include "doctor.h"
 
+#include <holdfast/limits.h>
+#include <holdfast/node.h>
 #include <holdfast/server.h>
+#include <holdfast/text.h>
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 enum { TODO_MAX = 4096 };

@@ -2,6 +2,8 @@
 #include "doctor.h"
 
 #include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
 
 bool doctor_is_witness(const struct observed_member *member)
 {

@@ -1,12 +1,21 @@
 /* accounts.c - users, roles and permissions.  Both sides speak etcd's API, so the same code serves
  * an import and the way back.  That API reveals no passwords, nor their hashes. */
+#include "etcd_client.h"
 #include "import.h"
 
+#include <holdfast/auth.h>
 #include <holdfast/base64.h>
+#include <holdfast/blob.h>
 #include <holdfast/clock.h>
+#include <holdfast/command_line.h>
+#include <holdfast/grpc.h>
+#include <holdfast/limits.h>
 #include <holdfast/text.h>
 
+#include <src/api/etcd/etcd.pb-c.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
 static int report_failure(const struct etcd *etcd)

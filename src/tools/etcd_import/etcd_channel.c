@@ -2,6 +2,7 @@
 #include "etcd_channel.h"
 
 #include <holdfast/address.h>
+#include <holdfast/grpc.h>
 #include <holdfast/kv.h>
 #include <holdfast/panic.h>
 #include <holdfast/percent.h>
@@ -13,7 +14,9 @@
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 #include <poll.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 enum { PREFIX_SIZE = 5, WINDOW_BYTES = 1 << 30, NO_STATUS = -1 };

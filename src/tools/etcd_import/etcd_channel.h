@@ -7,7 +7,6 @@
 #define TOOLS_ETCD_IMPORT_ETCD_CHANNEL_H
 
 #include <holdfast/blob.h>
-#include <holdfast/grpc.h>
 #include <holdfast/values.h>
 
 struct channel_config {

@@ -2,9 +2,13 @@
 #include "etcd_client.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/grpc.h>
+#include <holdfast/limits.h>
+#include <holdfast/values.h>
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 #include <unistd.h>
 

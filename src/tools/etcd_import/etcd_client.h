@@ -5,6 +5,7 @@
 
 #include "etcd_channel.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/client.h>
 #include <holdfast/kv.h>
 

@@ -16,8 +16,14 @@
 
 #include "etcd_client.h"
 
-#include <holdfast/connect.h>
+#include <holdfast/blob.h>
+#include <holdfast/client.h>
+#include <holdfast/command_line.h>
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
 #include <holdfast/wire.h>
+
+#include <src/api/etcd/etcd.pb-c.h>
 
 enum {
     IMPORT_REFUSED = 1,

@@ -3,9 +3,17 @@
  * The destination must be closed before it gets the first key, because it serves backups during an
  * import.  Users and roles are copied only at the cut-over: etcd has no watch for them, so an
  * earlier copy would keep the rights that etcd has revoked since. */
+#include "etcd_client.h"
 #include "import.h"
 
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/command_line.h>
 #include <holdfast/text.h>
+
+#include <src/api/etcd/etcd.pb-c.h>
+#include <stdio.h>
+#include <string.h>
 
 /* ---- commands to paste */
 

@@ -3,11 +3,15 @@
  *
  * etcd lets no client choose revisions.  So it must be ahead of the cluster already: then each key
  * looks modified to a client that remembers a revision, and none is ignored as old. */
+#include "etcd_client.h"
 #include "import.h"
 
+#include <holdfast/command_line.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>
+#include <src/api/etcd/etcd.pb-c.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 enum { TXN_OPS = 128, TXN_BYTES = 1024 * 1024 }; /* within etcd's defaults */

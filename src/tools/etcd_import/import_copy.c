@@ -9,12 +9,19 @@
  *     pages         first     second   last
  *     watch             101 ........... 107  108   109
  *     steps         LOAD ...................  APPEND ... */
+#include "etcd_client.h"
 #include "import.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/command_line.h>
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
 #include <holdfast/text.h>
+#include <holdfast/wire.h>
 
 #include <inttypes.h>
+#include <src/api/etcd/etcd.pb-c.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 

@@ -2,13 +2,24 @@
  *
  * What prevents the import goes to standard error, and what it leaves behind to standard output.
  * Where etcd does not reveal something, the list says so. */
+#include "etcd_channel.h"
+#include "etcd_client.h"
 #include "import.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/client.h>
+#include <holdfast/command_line.h>
+#include <holdfast/grpc.h>
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
 #include <holdfast/text.h>
 
 #include <cjson/cJSON.h>
 #include <inttypes.h>
+#include <src/api/etcd/etcd.pb-c.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum { DOCUMENT_BYTES_MAX = 4 * 1024 * 1024 };
 

@@ -1,8 +1,18 @@
 /* import_main.c - holdfast etcd-import: parses the flags, and connects to both sides. */
+#include "etcd_client.h"
 #include "import.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/client.h>
+#include <holdfast/command_line.h>
+#include <holdfast/connect.h>
 #include <holdfast/secret_file.h>
 #include <holdfast/tools.h>
+#include <holdfast/values.h>
+#include <holdfast/wire.h>
+
+#include <stdio.h>
+#include <string.h>
 
 enum { PASSWORD_FILE_MAX = 1024 };
 

@@ -1,11 +1,20 @@
 /* import_survey.c - reads all of etcd without copying it, and names what exceeds a limit.  Also
  * has the messages that all modes share. */
+#include "etcd_client.h"
 #include "import.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/clock.h>
+#include <holdfast/command_line.h>
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
 #include <holdfast/text.h>
+#include <holdfast/wire.h>
 
 #include <inttypes.h>
+#include <src/api/etcd/etcd.pb-c.h>
+#include <stdio.h>
+#include <string.h>
 
 enum { PROGRESS_MS = 5000 };
 

@@ -3,11 +3,19 @@
 #include "import.h"
 
 #include <holdfast/base64.h>
+#include <holdfast/blob.h>
+#include <holdfast/client.h>
 #include <holdfast/clock.h>
+#include <holdfast/command_line.h>
 #include <holdfast/json_tree.h>
+#include <holdfast/limits.h>
 #include <holdfast/text.h>
+#include <holdfast/wire.h>
 
+#include <cjson/cJSON.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum { STEP_TIMEOUT_MIN_MS = 60 * 1000 };
 

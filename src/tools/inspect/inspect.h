@@ -2,12 +2,14 @@
 #ifndef TOOLS_INSPECT_INSPECT_H
 #define TOOLS_INSPECT_INSPECT_H
 
-#include "../offline.h"
-#include "../readonly_walk.h"
-
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
 #include <holdfast/json.h>
+#include <holdfast/options.h>
 #include <holdfast/readonly.h>
-#include <holdfast/text.h>
+#include <holdfast/wire.h>
+
+#include <stdio.h>
 
 enum { KEY_SHOWN_MAX = 128 };
 

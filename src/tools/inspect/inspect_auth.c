@@ -1,9 +1,13 @@
 /* inspect_auth.c - roles, tokens and leases as text and JSON. */
 #include "inspect.h"
 
+#include <holdfast/auth.h>
+#include <holdfast/json.h>
+#include <holdfast/text.h>
 #include <holdfast/wire.h>
 
 #include <inttypes.h>
+#include <stdio.h>
 
 /* ---- roles */
 

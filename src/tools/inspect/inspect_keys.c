@@ -2,9 +2,21 @@
  *
  * They are read through the state machine, a page in each view.  On a running node, later pages
  * may show a later state. */
+#include "../readonly_walk.h"
 #include "inspect.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/json.h>
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
+#include <holdfast/readonly.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/text.h>
+#include <holdfast/wire.h>
+
 #include <inttypes.h>
+#include <stdio.h>
 
 enum { PREVIEW_MAX = 64 };
 

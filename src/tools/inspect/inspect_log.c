@@ -1,7 +1,19 @@
 /* inspect_log.c - `holdfast inspect log`: a line for each entry. */
+#include "../readonly_walk.h"
 #include "inspect.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/command_line.h>
+#include <holdfast/err.h>
+#include <holdfast/json.h>
+#include <holdfast/limits.h>
+#include <holdfast/raft.h>
+#include <holdfast/readonly.h>
+#include <holdfast/text.h>
+#include <holdfast/wire.h>
+
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 enum { OPS_SHOWN_MAX = 8, PREVIEW_MAX = 48 };

@@ -1,11 +1,16 @@
 /* inspect_main.c - parses the flags of `holdfast inspect`, and runs its subcommand: log, state or
  * meta. */
+#include "../offline.h"
 #include "inspect.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/command_line.h>
 #include <holdfast/percent.h>
 #include <holdfast/tools.h>
 
 #include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
 
 struct command_options {
     const char *data_dir, *id;

@@ -1,7 +1,18 @@
 /* inspect_meta.c - `holdfast inspect meta`: metadata of both environments. */
 #include "inspect.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/command_line.h>
+#include <holdfast/err.h>
+#include <holdfast/json.h>
+#include <holdfast/raft.h>
+#include <holdfast/readonly.h>
+#include <holdfast/storage.h>
+#include <holdfast/text.h>
+
 #include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
 
 struct meta_print {
     struct inspect *inspect;

@@ -1,7 +1,15 @@
 /* inspect_output.c - what the three parts of `holdfast inspect` share: opening, errors, and output
  * that is buffered until no view is open. */
+#include "../offline.h"
 #include "inspect.h"
 
+#include <holdfast/command_line.h>
+#include <holdfast/err.h>
+#include <holdfast/panic.h>
+#include <holdfast/readonly.h>
+#include <holdfast/storage.h>
+
+#include <stdio.h>
 #include <stdlib.h>
 
 struct readonly *inspect_open(struct inspect *inspect, enum readonly_env which, int *status)

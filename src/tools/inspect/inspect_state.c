@@ -1,8 +1,20 @@
 /* inspect_state.c - `holdfast inspect state`: a line for each item that is on the disk.  This file
  * has the tables whose rows wire.h can decode; the others are in inspect_keys.c. */
+#include "../readonly_walk.h"
 #include "inspect.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/command_line.h>
+#include <holdfast/err.h>
+#include <holdfast/json.h>
+#include <holdfast/limits.h>
+#include <holdfast/readonly.h>
+#include <holdfast/storage.h>
+#include <holdfast/text.h>
+#include <holdfast/wire.h>
+
 #include <inttypes.h>
+#include <stdio.h>
 
 /* ---- idempotency keys, with their stored results */
 

@@ -3,6 +3,14 @@
  * A node stores no entry that it cannot decode, so the rules here are part of the replicated
  * behaviour: changing one needs a new cluster version. */
 #include "command.h"
+#include "../cursor.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/cluster_version.h>
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
+#include <holdfast/panic.h>
+#include <holdfast/wire.h>
 
 enum { ANNOUNCE_HEADER_SIZE = 16 };
 

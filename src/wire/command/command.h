@@ -2,8 +2,9 @@
 #ifndef WIRE_COMMAND_COMMAND_H
 #define WIRE_COMMAND_COMMAND_H
 
-#include "../cursor.h"
-
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
 #include <holdfast/wire.h>
 
 /* ---- command_header.c: the optional header of a command */

@@ -1,6 +1,16 @@
 /* command_auth.c - commands about roles and tokens.  The state keeps the two that set one as they
  * stood in the log, so their layout is also that of its rows. */
+#include "../cursor.h"
 #include "command.h"
+
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
+#include <holdfast/panic.h>
+#include <holdfast/wire.h>
+
+#include <string.h>
 
 enum {
     ROLE_HEADER_SIZE = 8,

@@ -1,7 +1,12 @@
 /* command_header.c - the header of a command: the requester's identity and an idempotency key.
  *
  * The API sets the key and the node the identity, each without knowing about the other part. */
+#include "../cursor.h"
 #include "command.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/limits.h>
+#include <holdfast/wire.h>
 
 enum {
     START_SIZE = 2,

@@ -1,7 +1,11 @@
 /* command_idempotency.c - idempotency keys, and the rows that store their results. */
 #include "../cursor.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/limits.h>
 #include <holdfast/wire.h>
+
+#include <string.h>
 
 enum { ANSWER_HEADER_SIZE = 24, OWNER_SIZE = 8 };
 

@@ -1,5 +1,11 @@
 /* command_import.c - the steps of an import, and the digest by which both sides are compared. */
+#include "../cursor.h"
 #include "command.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
+#include <holdfast/wire.h>
 
 enum { HEADER_SIZE = 32, LEASE_SIZE = 16 };
 

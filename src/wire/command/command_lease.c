@@ -1,5 +1,12 @@
 /* command_lease.c - commands about leases: all begin alike, and two append their details. */
+#include "../cursor.h"
 #include "command.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
+#include <holdfast/raft.h>
+#include <holdfast/wire.h>
 
 enum { FLAG_SINGLE = 1, FLAG_READONLY = 1, HEADER_SIZE = 16 };
 

@@ -5,7 +5,14 @@
  *
  * An operation has a mask of the fields that are not zero, and only those are written.  So a
  * program has exactly one encoding, and one comparison of masks rejects all unused fields. */
+#include "../cursor.h"
 #include "command.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
+#include <holdfast/panic.h>
+#include <holdfast/wire.h>
 
 #include <stdlib.h>
 

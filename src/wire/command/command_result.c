@@ -5,6 +5,11 @@
 #include "../cursor.h"
 #include "../error_codes.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
+#include <holdfast/panic.h>
 #include <holdfast/wire.h>
 
 enum {

@@ -4,7 +4,9 @@
 #include "command.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/cluster_version.h>
 #include <holdfast/panic.h>
+#include <holdfast/wire.h>
 
 #define BIT(number) (UINT64_C(1) << (number))
 

@@ -1,5 +1,14 @@
 /* envelope.c - the first bytes of every body between nodes: sender and receiver. */
+#include "../cursor.h"
 #include "frame.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/formats.h>
+#include <holdfast/limits.h>
+#include <holdfast/wire.h>
+
+#include <string.h>
 
 enum { CHECKED_SIZE = ENVELOPE_SIZE - 8, MAGIC_SIZE = 8 };
 

@@ -2,7 +2,17 @@
  *
  * The body of a Raft message is in frame_raft.c. */
 #include "frame.h"
+#include "../cursor.h"
 #include "../error_codes.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
+#include <holdfast/panic.h>
+#include <holdfast/raft.h>
+#include <holdfast/wire.h>
+
+#include <string.h>
 
 enum { INFO_HEADER_SIZE = 32, INFO_MEMBER_SIZE = 32 };
 

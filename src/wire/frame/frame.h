@@ -4,6 +4,9 @@
 
 #include "../cursor.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/limits.h>
+#include <holdfast/raft.h>
 #include <holdfast/wire.h>
 
 enum {

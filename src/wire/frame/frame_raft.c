@@ -2,7 +2,14 @@
  *
  * What contradicts itself is refused here, so that the core sees only messages that some
  * server in some state could have sent. */
+#include "../cursor.h"
 #include "frame.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/panic.h>
+#include <holdfast/raft.h>
+#include <holdfast/wire.h>
 
 enum {
     MSG_HEADER_SIZE = 32,       /* type, flags, from, to, term; the same in all messages */

@@ -2,9 +2,27 @@
  *
  * A login writes nothing: the token is signed with the password (admission.h).  A password that is
  * itself a token of that name, or a root token, is returned as it is. */
+#include "../../call.h"
 #include "../../client_budgets.h"
+#include "../../http_worker.h"
 #include "../../security/password_hasher.h"
+#include "../errors.h"
+#include "../rpc.h"
 #include "services.h"
+
+#include <holdfast/admission.h>
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/http.h>
+#include <holdfast/limits.h>
+#include <holdfast/op.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/values.h>
+#include <holdfast/wire.h>
+
+#include <src/api/etcd/etcd.pb-c.h>
+#include <stdio.h>
 
 #define FAILED ETCD_ERROR(INVALID_ARGUMENT, "authentication failed, invalid user ID or password")
 

@@ -1,8 +1,22 @@
 /* auth_queries.c - the read-only methods of etcd's Auth service.  Every identity may see itself
  * and its roles. */
+#include "../../call.h"
+#include "../arena.h"
+#include "../errors.h"
+#include "../message.h"
+#include "../rpc.h"
 #include "services.h"
 
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/op.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/wire.h>
+
+#include <src/api/etcd/etcd.pb-c.h>
 #include <stdlib.h>
+#include <string.h>
 
 static int compare_names(const void *a, const void *b)
 {

@@ -1,8 +1,23 @@
 /* auth_service.c - the methods of Auth that change something.  etcd's users are our tokens.
  *
  * Each is one command that names only the change, so concurrent changes all take effect. */
+#include "../../call.h"
 #include "../../security/password_hasher.h"
+#include "../errors.h"
+#include "../message.h"
+#include "../rpc.h"
 #include "services.h"
+
+#include <holdfast/admission.h>
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/grpc.h>
+#include <holdfast/limits.h>
+#include <holdfast/wire.h>
+
+#include <src/api/etcd/etcd.pb-c.h>
+#include <string.h>
 
 #define INVALID ETCD_ERROR(INVALID_ARGUMENT, "invalid auth management")
 

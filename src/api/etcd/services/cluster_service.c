@@ -3,10 +3,29 @@
  * To etcd's clients, a learner is a member that waits to be promoted.  One that gets its vote
  * automatically is shown as an unstarted voter until it has the vote: without a name or client URL.
  */
+#include "../../call.h"
 #include "../../handlers.h"
+#include "../../http_worker.h"
+#include "../arena.h"
+#include "../errors.h"
+#include "../message.h"
+#include "../rpc.h"
 #include "services.h"
 
+#include <holdfast/admission.h>
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/grpc.h>
+#include <holdfast/limits.h>
+#include <holdfast/node.h>
+#include <holdfast/op.h>
+#include <holdfast/raft.h>
+#include <holdfast/wire.h>
+
+#include <src/api/etcd/etcd.pb-c.h>
 #include <stdlib.h>
+#include <string.h>
 
 #define NO_MEMBER ETCD_ERROR(NOT_FOUND, "member not found")
 #define URL_EXISTS ETCD_ERROR(FAILED_PRECONDITION, "Peer URLs already exists")

@@ -1,9 +1,24 @@
 /* kv_service.c - etcd's KV service.  Range is a read (range_read.c); Put, DeleteRange and Txn
  * are compiled to one command (txn_compiler.c); Compact is a command of its own. */
+#include "../../call.h"
+#include "../encoder.h"
+#include "../errors.h"
+#include "../message.h"
+#include "../range_read.h"
 #include "../response_tree.h"
+#include "../rpc.h"
 #include "../rpc_stream.h"
 #include "../txn_compiler.h"
 #include "services.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/grpc.h>
+#include <holdfast/kv.h>
+#include <holdfast/op.h>
+#include <holdfast/wire.h>
+
+#include <src/api/etcd/etcd.pb-c.h>
 
 /* False: the call has failed. */
 static bool set_up_range(struct call *call, struct range_read *range)

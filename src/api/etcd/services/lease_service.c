@@ -1,6 +1,22 @@
 /* lease_service.c - etcd's leases are ours, with times in seconds and signed ids. */
+#include "../../call.h"
+#include "../arena.h"
+#include "../errors.h"
+#include "../message.h"
+#include "../rpc.h"
 #include "../rpc_stream.h"
 #include "services.h"
+
+#include <holdfast/admission.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
+#include <holdfast/op.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/wire.h>
+
+#include <src/api/etcd/etcd.pb-c.h>
 
 enum {
     TTL_MIN_S = 2,       /* as in etcd with its default election timeout */

@@ -2,10 +2,29 @@
  *
  * Both follow the recipe of etcd's client library, so they exclude its users, too: each candidate
  * has the key NAME/LEASE, and the oldest key wins.  lock_queue.h does the waiting. */
+#include "../../call.h"
 #include "../../lock_queue.h"
+#include "../arena.h"
+#include "../encoder.h"
+#include "../errors.h"
+#include "../message.h"
 #include "../range_read.h"
+#include "../rpc.h"
 #include "../rpc_stream.h"
 #include "services.h"
+
+#include <holdfast/admission.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/grpc.h>
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
+#include <holdfast/lock_key.h>
+#include <holdfast/op.h>
+#include <holdfast/wire.h>
+
+#include <src/api/etcd/etcd.pb-c.h>
+#include <string.h>
 
 enum {
     NAME_MAX_SIZE = KEY_SIZE_MAX - LOCK_KEY_SUFFIX_MAX,

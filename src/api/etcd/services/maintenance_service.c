@@ -1,8 +1,28 @@
 /* maintenance_service.c - the status, alarms, hashes and health of this node. */
+#include "../../call.h"
+#include "../arena.h"
+#include "../errors.h"
+#include "../message.h"
+#include "../rpc.h"
 #include "../rpc_stream.h"
 #include "services.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/grpc.h>
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
+#include <holdfast/node.h>
+#include <holdfast/obstacle.h>
+#include <holdfast/op.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
+#include <holdfast/wire.h>
+
 #include <inttypes.h>
+#include <src/api/etcd/etcd.pb-c.h>
+#include <stdio.h>
+#include <string.h>
 #include <sys/param.h>
 
 /* ---- status and alarms */

@@ -2,7 +2,7 @@
 #ifndef API_ETCD_SERVICES_SERVICES_H
 #define API_ETCD_SERVICES_SERVICES_H
 
-#include "../rpc.h"
+#include "../../call.h"
 
 /* kv_service.c */
 void etcd_range(struct call *call);

@@ -1,12 +1,20 @@
 /* snapshot_service.c - a backup for etcd's clients: the file of GET /snapshot, followed by its
  * SHA-256, which they require.  The call's op describes the snapshot; a child reads its chunks. */
+#include "../../call.h"
+#include "../errors.h"
+#include "../message.h"
+#include "../rpc.h"
 #include "../rpc_stream.h"
 #include "services.h"
 
 #include <holdfast/backup_checksums.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
 #include <holdfast/log.h>
+#include <holdfast/op.h>
 
 #include <inttypes.h>
+#include <src/api/etcd/etcd.pb-c.h>
 
 enum { PART_SIZE = 64 * 1024 };
 

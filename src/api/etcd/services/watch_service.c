@@ -9,10 +9,26 @@
  *
  * A progress response at revision R promises that every watcher has all events up to R, and none
  * beyond.  So later events are held back until all watchers have passed R. */
+#include "../../call.h"
+#include "../arena.h"
+#include "../encoder.h"
+#include "../errors.h"
+#include "../message.h"
+#include "../rpc.h"
 #include "../rpc_stream.h"
 #include "services.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/grpc.h>
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
+#include <holdfast/op.h>
+
+#include <src/api/etcd/etcd.pb-c.h>
+#include <stdio.h>
 
 enum {
     NO_WATCHER = -1,

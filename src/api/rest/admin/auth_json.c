@@ -2,10 +2,15 @@
  * both for responses and the audit log. */
 #include "auth_json.h"
 
-#include "../../parameters.h"
 #include "../json_reader.h"
 
+#include <holdfast/err.h>
+#include <holdfast/job_queue.h>
+#include <holdfast/limits.h>
 #include <holdfast/text.h>
+
+#include <cjson/cJSON.h>
+#include <stdio.h>
 
 static const char permission_example[] =
     "{\"prefix\":\"app/\",\"access\":\"read\"}, {\"key\":\"a\",\"access\":\"write\"} or "

@@ -5,7 +5,10 @@
 #include "../../problem.h"
 
 #include <holdfast/auth.h>
+#include <holdfast/blob.h>
 #include <holdfast/json.h>
+
+#include <cjson/cJSON.h>
 
 struct cJSON;
 

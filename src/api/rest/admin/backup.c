@@ -6,12 +6,21 @@
  *
  * Only the client knows whether the backup arrived intact.  If it did, the client sends POST
  * /snapshot/verified, which records the time of the last good backup. */
+#include "../../call.h"
 #include "../../handlers.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/http.h>
+#include <holdfast/json.h>
+#include <holdfast/limits.h>
 #include <holdfast/log.h>
+#include <holdfast/op.h>
 #include <holdfast/text.h>
+#include <holdfast/wire.h>
 
 #include <inttypes.h>
+#include <stdio.h>
 
 enum { NUMBER_TEXT = 24, SNAPSHOT_HEADERS = 7 };
 

@@ -4,9 +4,20 @@
  * Only the leader knows each member's progress and health, so the first two ask the leader.  If it
  * does not reply within a second, they answer with what this node knows, and "from_leader" is
  * false. */
+#include "../../call.h"
 #include "../../handlers.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/err.h>
+#include <holdfast/json.h>
+#include <holdfast/limits.h>
+#include <holdfast/node.h>
+#include <holdfast/op.h>
+#include <holdfast/raft.h>
+#include <holdfast/storage.h>
+#include <holdfast/wire.h>
+
+#include <stdio.h>
 
 /* Returns what the leader has reported about the members, or NULL if the leader could not be
  * reached. */

@@ -3,7 +3,13 @@
  *
  * The handler first waits like an ordinary read.  So this node has applied any compaction that was
  * acknowledged before the request, and the space which that compaction frees is returned too. */
+#include "../../call.h"
 #include "../../handlers.h"
+
+#include <holdfast/err.h>
+#include <holdfast/json.h>
+#include <holdfast/op.h>
+#include <holdfast/shortage.h>
 
 static void reply(struct call *call)
 {

@@ -3,9 +3,21 @@
  * That tool copies an etcd cluster into this one in many steps, such as "begin" or "apply these
  * changes".  It sends each step as an encoded command, so the handler only validates the command
  * and explains a refusal. */
+#include "../../call.h"
 #include "../../handlers.h"
+#include "../../problem.h"
 #include "../json_reader.h"
 
+#include <holdfast/api.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/json.h>
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
+#include <holdfast/op.h>
+#include <holdfast/wire.h>
+
+#include <cjson/cJSON.h>
 #include <inttypes.h>
 
 static void reply(struct call *call, const struct command_result *result)

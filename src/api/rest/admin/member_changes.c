@@ -6,15 +6,31 @@
  *
  * Each handler takes two steps.  It first reads this node's list of members, to translate names and
  * addresses in the request into ids.  Then it submits the change. */
+#include "../../call.h"
 #include "../../handlers.h"
-
+#include "../../problem.h"
 #include "../json_reader.h"
 #include "member_lookup.h"
 
 #include <holdfast/address.h>
+#include <holdfast/api.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/formats.h>
+#include <holdfast/http.h>
+#include <holdfast/json.h>
+#include <holdfast/limits.h>
+#include <holdfast/node.h>
+#include <holdfast/op.h>
+#include <holdfast/peer.h>
+#include <holdfast/raft.h>
 #include <holdfast/text.h>
+#include <holdfast/wire.h>
 
+#include <cjson/cJSON.h>
 #include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
 
 /* ---- Finding the member that a request names */
 

@@ -7,6 +7,8 @@
 
 #include "../../handlers.h"
 
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>

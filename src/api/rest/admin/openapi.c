@@ -8,12 +8,20 @@
  * "route" by label, the body that it "takes" (or "may_take"), and what it "returns".  A JSON body
  * is given by the name of its schema, and any other body by its media type.  A route without an
  * operation is left out of the document. */
+#include "../../call.h"
 #include "../../handlers.h"
+#include "../../http_worker.h"
+#include "../../parameters.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/json.h>
 #include <holdfast/panic.h>
 
 #include <cjson/cJSON.h>
 #include <ctype.h>
+#include <stdio.h>
+#include <string.h>
 
 extern const unsigned char api_openapi_json[];
 extern const size_t api_openapi_json_size;

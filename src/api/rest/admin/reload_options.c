@@ -1,6 +1,14 @@
 /* reload_options.c - POST /admin/reload makes the node read its options, certificates and keys
  * again.  The reload must run on the node's thread, so the call moves there and back. */
+#include "../../call.h"
 #include "../../handlers.h"
+
+#include <holdfast/api.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/json.h>
+
+#include <string.h>
 
 struct reload {
     bool good;

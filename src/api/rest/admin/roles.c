@@ -2,9 +2,21 @@
  *
  * The replicated state stores each role as the encoded command that set it.  So role_decode reads
  * both a stored role and the command of a PUT. */
+#include "../../call.h"
 #include "../../handlers.h"
-#include "../json_reader.h"
+#include "../../problem.h"
 #include "auth_json.h"
+
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/http.h>
+#include <holdfast/json.h>
+#include <holdfast/limits.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/wire.h>
+
+#include <cjson/cJSON.h>
 
 /* Sets *name to the role's name in the path /auth/roles/{role}.  If the name is invalid, sends the
  * error response and returns false. */

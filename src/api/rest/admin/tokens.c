@@ -3,9 +3,23 @@
  * The node that receives POST /auth/tokens generates the token's secret, and shows it only in that
  * one response.  The Raft log and the state get only the token's id and a digest of the secret, so
  * a lost secret cannot be recovered. */
+#include "../../call.h"
 #include "../../handlers.h"
-#include "../json_reader.h"
+#include "../../problem.h"
 #include "auth_json.h"
+
+#include <holdfast/admission.h>
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/http.h>
+#include <holdfast/json.h>
+#include <holdfast/limits.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/wire.h>
+
+#include <cjson/cJSON.h>
+#include <string.h>
 
 /* ---- GET /auth/tokens */
 
