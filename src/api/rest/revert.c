@@ -13,7 +13,6 @@
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/json.h>
-#include <holdfast/kv.h>
 #include <holdfast/op.h>
 #include <holdfast/when.h>
 #include <holdfast/wire.h>

@@ -10,6 +10,7 @@
 #include "../membership/configs.h"
 #include "../moving_average.h"
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/wire.h>
 
 enum { LAG_MAX = 16 * 1024 }; /* a follower that is further behind has to catch up first */
