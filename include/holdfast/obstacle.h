@@ -1,8 +1,9 @@
-/* obstacle.h - a reason why a node cannot serve clients.
+/* obstacle.h - an *obstacle* is a reason why a node cannot serve clients, such as an unknown leader
+ * or a stalled disk.
  *
- * A node can serve exactly if it has no obstacle.  src/node/health/serving.c has the only list of
- * them, and node_status.obstacles has those that apply now.  /readyz, /health, gRPC's health
- * service, the metrics and the report to systemd all derive their answers from there. */
+ * A node can serve exactly if it has no obstacle. src/node/health/serving.c has the only list of
+ * them, and node_status.obstacles has those that apply now. /readyz, /health, gRPC's health
+ * service, the metrics and the report to systemd all derive their answers from that field. */
 #ifndef HOLDFAST_OBSTACLE_H
 #define HOLDFAST_OBSTACLE_H
 
@@ -14,24 +15,32 @@
 
 enum { OBSTACLES_MAX = 16 };
 
-/* The part of a node that an obstacle concerns.  /readyz?verbose has lines for each. */
+/* The part of a node that a problem concerns. /readyz?verbose groups its lines by these parts. */
 enum node_part { PART_LEADER, PART_DISK, PART_NODE, PART_STATE, NODE_PARTS };
 
 struct obstacle {
-    const char *code;  /* for programs: in /health and /status */
-    const char *label; /* two or three words, for a line of /readyz */
-    const char *why;   /* a statement for people */
+    const char *code;  /* The stable name that /health and /status show, such as "no_leader". */
+    const char *label; /* Two or three words for a line of /readyz, such as "leader unknown". */
+    const char *why;   /* A sentence that explains the problem to an operator. */
     enum node_part part;
-    enum err refusal; /* the error of the requests that it refuses at once; OK if it refuses none */
-    const char *etcd_check; /* /readyz/CHECK fails, and /readyz?exclude=CHECK passes; or NULL */
-    const char *etcd_alarm; /* /health?exclude=ALARM passes; or NULL */
-    /* The node only waits for other members, so a restart would not help.  /health?serializable
-     * ignores such an obstacle, because etcd's users make that request their liveness probe. */
+    /* The error with which the node refuses requests for this reason, or OK if it lets them
+     * wait. */
+    enum err refusal;
+    /* The name of etcd's matching readiness check, or NULL. /readyz/NAME then fails, and
+     * /readyz?exclude=NAME ignores this problem. */
+    const char *etcd_check;
+    /* The name of etcd's matching alarm, or NULL. /health?exclude=NAME ignores this problem. */
+    const char *etcd_alarm;
+    /* True if the node only waits for other members, so that a restart would not help.
+     * /health?serializable ignores such a problem, because etcd's users restart a node when that
+     * request fails. */
     bool is_waiting;
-    bool is_permanent; /* it follows from the node's configuration, and is no fault */
+    /* True if the node is configured never to serve, as a witness is. That is not a fault. */
+    bool is_permanent;
 };
 
-/* The most fundamental obstacle comes first, because it often causes the others. */
+/* The reasons why a node cannot serve now. The most fundamental one comes first, because it often
+ * causes the others. */
 struct obstacles {
     uint32_t n;
     const struct obstacle *at[OBSTACLES_MAX];
@@ -42,8 +51,8 @@ static inline bool obstacles_allow_serving(const struct obstacles *obstacles)
     return obstacles->n == 0;
 }
 
-/* The first obstacle that keeps a node from doing its job: a witness from voting, and any other
- * node from serving.  NULL: there is none. */
+/* Returns the first reason that is a real fault, or NULL if there is none. A witness never serves
+ * clients, but that alone is not a fault. */
 static inline const struct obstacle *obstacles_first_fault(const struct obstacles *obstacles)
 {
     for (uint32_t i = 0; i < obstacles->n; i++)

@@ -1,7 +1,10 @@
-/* inbox.c - takes bodies from peers: checks the sender, decodes frames, hands each to its module.
- * A frame that does not decode ends its body; Raft tolerates lost messages.  A newer peer's
- * frame of an unknown type is skipped: it may have been queued before this node went back to an
- * older program. */
+/* inbox.c - receives the messages of other nodes.
+ *
+ * The transport delivers a *body*: the sender's identity, followed by encoded messages called
+ * frames. This file checks the sender, decodes the frames, and passes each to its module. A damaged
+ * frame ends the body, which is safe because Raft tolerates lost messages. A frame of an unknown
+ * type from a newer peer is skipped: the peer may have queued that frame before this node was
+ * downgraded. */
 
 #include "inbox.h"
 
@@ -33,21 +36,25 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-/* Reserved log write slots: any message, or the election timer, may need to save a term. */
+/* At most LOG_WRITES_MAX log writes can be pending, and any Raft message or election timeout may
+ * need one more, to save a term. So appends are dropped when fewer than RESERVED_FROM_APPENDS
+ * writes are left, and other messages when fewer than RESERVED_FROM_MESSAGES are left. */
 enum { RESERVED_FROM_APPENDS = 64, RESERVED_FROM_MESSAGES = 8 };
 
 static struct frame_scratch scratch;
 
-/* An entry that this program does not know is not stored, so it cannot be committed with this
- * node's help.  Its leader is newer, or faulty.  The node ignores that leader for the rest of its
- * term, so that a majority of such nodes elects another.  The entry may be committed without this
- * node, so it serves no clients until it has another leader. */
+/* Handles an entry that this version of the program cannot apply, because its leader is newer or
+ * faulty. The node does not store the entry, and ignores that leader for the rest of the term. If a
+ * majority does so, it elects another leader. But the entry may also be committed without this
+ * node, so the node serves no clients until it has another leader. */
 static void refuse_entry(struct node *node, const struct raft_msg *msg, raft_index index,
                          const char *unknown)
 {
     struct peer *peer = peers_find(node, msg->from);
+    /* Only the known leader may cause this. A new leader sends a heartbeat, which makes it known,
+     * and then repeats the entry. */
     if (msg->from != node->leader || msg->term != node->term)
-        return; /* a real leader sends a heartbeat, and then the entry again */
+        return;
     node->unknown.index = index;
     node->unknown.leader = msg->from;
     node->unknown.term = msg->term;
@@ -56,11 +63,12 @@ static void refuse_entry(struct node *node, const struct raft_msg *msg, raft_ind
                   "data and serves no clients: install the version that the leader runs",
                   "index=%" PRIu64 " has=\"%s\" leader=%s leader_supports=%u supported=%u", index,
                   unknown, peer->raft_addr, peer->cluster_version, cluster_version_supported());
-    node_wake(node); /* which ends the requests in flight */
+    node_wake(node); /* The next iteration fails the pending requests. */
 }
 
-/* Converts records to Raft core entries, which have no payload except for configurations.  Returns
- * their number, stopping when the configuration buffer is full; -1 if one is refused. */
+/* Converts the records of an append to entries for the Raft core, which needs no payload except for
+ * configurations. Returns the number of entries, or -1 if this program does not know one of them.
+ * Stops early after RAFT_CONFIGS_MAX configurations; the leader sends the rest again. */
 static int take_entries(struct node *node, const struct frame *frame, struct raft_entry *entries)
 {
     static struct raft_members members[RAFT_CONFIGS_MAX];
@@ -88,8 +96,10 @@ static int take_entries(struct node *node, const struct frame *frame, struct raf
     return (int)i;
 }
 
-/* If the log has no space, trims an append to its essential entries: only a new leader can replace
- * or commit the entries that fill the log.  False: drop the whole append. */
+/* Shortens an append for which the log has no space, so that it ends before the first new entry
+ * with client data. The node must still accept a new leader's no-op, configurations and corrections
+ * of its log, because only those can commit or replace the entries that fill the log. Returns false
+ * if nothing is left, so that the append should be dropped. */
 static bool keep_essential(struct node *node, const struct record *records, struct raft_msg *msg)
 {
     uint32_t n = 0;
@@ -127,7 +137,7 @@ static void on_raft(struct node *node, const struct envelope *envelope, const st
     bool replicates = msg->type == RAFT_APPEND || msg->type == RAFT_MARK;
     uint32_t reserved = replicates ? RESERVED_FROM_APPENDS : RESERVED_FROM_MESSAGES;
     if (node->n_log_writes + reserved >= LOG_WRITES_MAX)
-        return; /* the disk is far behind; the leader will send it again */
+        return; /* The disk is far behind. Raft will repeat the message. */
     if (msg->type == RAFT_APPEND) {
         int n = take_entries(node, frame, entries);
         if (n < 0)
@@ -161,7 +171,8 @@ static void on_raft(struct node *node, const struct envelope *envelope, const st
     reads_update_freshness(node);
 }
 
-/* A greeting is a FRAME_INFO that needs no reply. */
+/* A FRAME_INFO with the request id 0 is a *greeting*: it only makes its sender known, and gets no
+ * reply. */
 static void on_info(struct node *node, raft_id from, const struct frame *frame)
 {
     if (frame->request == 0)
@@ -197,6 +208,8 @@ static void (*const handlers[])(struct node *node, raft_id from, const struct fr
 };
 _Static_assert(sizeof handlers / sizeof *handlers == FRAME_TYPE_LAST + 1, "raise FRAME_TYPE_LAST");
 
+/* Whether the frame carries or asks for user data. A witness neither sends nor accepts such
+ * frames. */
 static bool needs_data(const struct frame *frame)
 {
     return frame->type == FRAME_SNAPSHOT_OPEN || frame->type == FRAME_SNAPSHOT_READ ||
@@ -212,6 +225,7 @@ static bool is_ignored(const struct node *node, const struct frame *frame, bool 
     return peers_fence_stops(node, frame) || (involves_witness && needs_data(frame));
 }
 
+/* Passes each frame to its module. Returns false if a frame is damaged. */
 static bool dispatch_frames(struct node *node, const struct envelope *envelope, struct blob *body,
                             struct slice frames)
 {
@@ -222,7 +236,7 @@ static bool dispatch_frames(struct node *node, const struct envelope *envelope, 
         if (err == ERR_FOREIGN && envelope->has_newer_frames)
             continue;
         if (err != OK)
-            return err == ERR_NOT_FOUND; /* the end */
+            return err == ERR_NOT_FOUND; /* ERR_NOT_FOUND means that no frame is left. */
         if (is_ignored(node, &frame, is_from_witness))
             continue;
         if (frame.type == FRAME_RAFT)
@@ -259,7 +273,9 @@ void inbox_unreachable(void *arg, raft_id id, enum lane lane)
     struct node *node = arg;
     struct peer *peer = peers_find(node, id);
     reads_peer_lost(node, id);
-    if (lane == LANE_CONTROL) /* the other one also loses frames when its queue is full */
+    /* Only a failure of the control connection shows that the peer is gone. The bulk connection
+     * also reports a failure when its queue overflows. */
+    if (lane == LANE_CONTROL)
         probes_peer_lost(node, id);
     if (lane != LANE_BULK || peer == NULL)
         return;
@@ -270,7 +286,6 @@ void inbox_unreachable(void *arg, raft_id id, enum lane lane)
         core_step(node, &event, NULL);
 }
 
-/* A request that was never sent was certainly not applied. */
 void inbox_unsent(void *arg, raft_id to, struct slice bytes)
 {
     struct node *node = arg;

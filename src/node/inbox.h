@@ -1,4 +1,5 @@
-/* inbox.h - the network's callbacks (struct network_events; arg is the node). */
+/* inbox.h - receives the messages of other nodes. The first three functions are the callbacks of
+ * struct network_events, and their `arg` is the node. */
 #ifndef NODE_INBOX_H
 #define NODE_INBOX_H
 
@@ -9,11 +10,17 @@
 #include <holdfast/raft.h>
 #include <holdfast/wire.h>
 
+/* Checks the sender that `envelope` names, and handles the encoded messages in `frames`, which
+ * point into `body`. If the sender is refused, writes the reason to `why` (REFUSAL_MAX bytes). */
 enum verdict inbox_body(void *arg, const struct envelope *envelope, struct blob *body,
                         struct slice frames, char *why);
+/* Called when messages to the peer may have been lost on the connection `lane`. */
 void inbox_unreachable(void *arg, raft_id id, enum lane lane);
+/* Called with a frame that was dropped before any of it was sent. A forwarded request in that frame
+ * was certainly not applied, so it can be retried. */
 void inbox_unsent(void *arg, raft_id to, struct slice bytes);
-/* The leader's entries do not reach this node, or do not fit. */
+/* Starts to fetch a snapshot, because the leader no longer has the entries that this node needs, or
+ * because those entries do not fit on this node's disk. */
 void inbox_want_snapshot(struct node *node);
 
 #endif

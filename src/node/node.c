@@ -1,5 +1,9 @@
-/* node.c - the node's lifecycle: startup from the stores, loop iterations and shutdown.  Also
- * passes events between the modules. */
+/* node.c - creates a node, runs its loop iterations, and shuts it down.
+ *
+ * The node's modules call each other only downwards (node_private.h lists the layers). So an event
+ * that concerns several modules, such as a new leader or an applied entry, arrives here, and this
+ * file passes it to each of them. A client's request enters through node_submit, as a `struct op`.
+ * The table TASKS lists everything that runs in one iteration of the event loop. */
 #include <holdfast/node.h>
 
 #include "health/charge_limit.h"
@@ -54,24 +58,30 @@
 #include <stdlib.h>
 
 enum {
-    MAX_INFLIGHT = 64, /* append messages in flight to one follower */
-    TICK_MS = 20,      /* resolution of request deadlines */
+    MAX_INFLIGHT = 64, /* A leader sends a follower at most this many unacknowledged appends. */
+    TICK_MS = 20,      /* Pending requests are checked for timeouts at this interval. */
 };
 
 struct timers {
+    /* The earliest time of the next check for timeouts. */
     uint64_t tick_ms;
+    /* The earliest time at which the node proposes its name and addresses again. UINT64_MAX means
+     * that the cluster already has them. */
     uint64_t announce_ms;
+    /* The earliest time at which a non-voter contacts the members again, to find the leader. */
     uint64_t greet_ms;
-    uint64_t clock_ms; /* no attempt to move the state's clock before this */
-    uint64_t stop_ms;  /* the shutdown deadline */
-    bool out_of_time;  /* it has passed, and all pending ops were completed */
+    /* The earliest time at which the leader proposes another entry that only carries the time. */
+    uint64_t clock_ms;
+    uint64_t stop_ms; /* A shutdown waits for pending requests until this time. */
+    bool out_of_time; /* True once `stop_ms` has passed, and all pending requests were failed. */
 };
 
-/* ---- events */
+/* ---- events that concern several modules */
 
 static const char REMOVED_ROW[] = "removed";
 
-/* Some obstacles also end the requests that were accepted before they arose (serving.c). */
+/* Fails the pending reads, writes and watches if this node may no longer answer them, for example
+ * because its data has diverged. health/serving.c lists those conditions. */
 static void end_refused_requests(struct node *node)
 {
     enum err refusal = serving_refusal(node, GATE_IN_FLIGHT);
@@ -132,6 +142,8 @@ static void on_applied(struct node *node, const struct record *record,
     writes_applied(node, record, result);
 }
 
+/* Called when a snapshot has replaced the state's file. Every module that remembers something about
+ * the old state starts afresh. */
 static void on_installed(void *arg)
 {
     struct node *node = arg;
@@ -148,7 +160,8 @@ static void on_installed(void *arg)
     node_wake(node);
 }
 
-/* The peer has refused this node. */
+/* Called when `peer` has rejected a message of this node, with the reason `why`. The reason may
+ * show that this node was removed or replaced, or that a newer cluster has superseded its own. */
 static void on_refused(void *arg, raft_id peer, const char *why)
 {
     struct node *node = arg;
@@ -160,6 +173,8 @@ static void on_refused(void *arg, raft_id peer, const char *why)
         note_removed(node, why);
 }
 
+/* Tells the transport how far this node has got. If two processes run with copies of one data
+ * directory, that comparison decides which of them must stop. */
 static bool get_standing(void *arg, struct standing *out)
 {
     const struct node *node = arg;
@@ -192,7 +207,7 @@ struct network_events node_network_events(struct node *node)
                                     .arg = node };
 }
 
-/* ---- operations */
+/* ---- client requests */
 
 static void dispatch(struct node *node, struct op *op)
 {
@@ -222,7 +237,9 @@ static void dispatch(struct node *node, struct op *op)
         status_complete(node, op);
         break;
     case OP_STATUS:
-        if (op->cluster != NULL) /* /status and /metrics, but not the probes */
+        /* /status and /metrics also ask for the member list, and get a new measurement of the disk.
+         * Frequent checks such as /readyz use the last measurement. */
+        if (op->cluster != NULL)
             space_refresh(node);
         status_complete(node, op);
         break;
@@ -243,6 +260,8 @@ static void dispatch(struct node *node, struct op *op)
     }
 }
 
+/* Continues a request that had to wait until this node had applied all earlier commits: a
+ * keepalive, or a request whose permissions must be checked against the latest state. */
 static void on_admission(struct node *node, struct op *op)
 {
     if (leases_confirmed(node, op))
@@ -253,9 +272,8 @@ static void on_admission(struct node *node, struct op *op)
         status_complete(node, op);
 }
 
-/* ---- submitting */
-
-/* Requests about the node itself are never refused: they explain why others are. */
+/* Returns the error with which the node refuses this request at once, or OK. Status requests are
+ * never refused, because they explain why other requests are. */
 static enum err client_refusal(const struct node *node, const struct op *op)
 {
     if (op->type == OP_STATUS || op->type == OP_INFO || op->type == OP_SCAN_WATCHES)
@@ -266,9 +284,11 @@ static enum err client_refusal(const struct node *node, const struct op *op)
 static void authorize(struct node *node, struct op *op, bool catching_up)
 {
     enum access access = access_submit(node, op);
+    /* After a restart, a watch must not begin before the node has caught up. ACCESS_RECHECK makes
+     * the watch wait for that, with a short timeout instead of the watch's own long one. */
     if (access == ACCESS_GRANTED && op->type == OP_WATCH && catching_up &&
         op->read.consistency != CONSISTENCY_STALE)
-        access = ACCESS_RECHECK; /* waits briefly, however distant the watch's deadline is */
+        access = ACCESS_RECHECK;
     if (access == ACCESS_GRANTED)
         dispatch(node, op);
     else if (access == ACCESS_LATER)
@@ -279,6 +299,8 @@ static void authorize(struct node *node, struct op *op, bool catching_up)
         status_complete(node, op);
 }
 
+/* Replaces the consistency levels that depend on the node's condition by a linearizable or a stale
+ * read. The local state is not used while it may be older than what clients have already seen. */
 static enum consistency choose_consistency(const struct node *node, enum consistency requested,
                                            bool catching_up)
 {
@@ -337,7 +359,7 @@ const struct identity *node_identity(const struct node *node)
     return &node->config.identity;
 }
 
-/* ---- the member's name and addresses are is_announced through the log */
+/* ---- each member publishes its name and addresses to the cluster in a log entry */
 
 static bool is_announced(struct node *node)
 {
@@ -375,8 +397,11 @@ static void announce(struct node *node)
     writes_submit(node, op);
 }
 
-/* ---- the state's clock advances only with entries.  In an idle cluster the leader writes one when
- * a token is due to expire. */
+/* ---- the replicated clock
+ *
+ * Tokens expire by the time stamp of the latest applied entry, so that all nodes agree. In an idle
+ * cluster that time stands still. So when a token is due to expire, the leader proposes an entry
+ * that only carries the time. */
 
 enum { CLOCK_CHECK_MS = 60 * 1000 };
 
@@ -386,7 +411,8 @@ static uint64_t clock_deadline(const struct node *node)
     if (expiry_ms == 0 || node->role != RAFT_LEADER || !modes_can_begin_own_work(node))
         return UINT64_MAX;
     uint64_t stamp_ms = core_timestamp(node);
-    if (stamp_ms < expiry_ms) /* the clock may be set meanwhile */
+    /* Check again within a minute, because the wall clock may be changed meanwhile. */
+    if (stamp_ms < expiry_ms)
         return node_now(node) + min_u64(expiry_ms - stamp_ms, CLOCK_CHECK_MS);
     return node->timers->clock_ms;
 }
@@ -419,8 +445,9 @@ void node_greet_if_unknown(struct node *node, raft_id id, const char *raft_addr)
         peers_greet(node, id);
 }
 
-/* A non-voter does not campaign.  It greets the others to find the leader, or to learn that it was
- * removed. */
+/* A learner or a removed node never starts an election, so without a leader it would stay silent
+ * forever. Instead it contacts the other members regularly, to find the leader or to learn that it
+ * was removed. */
 static uint64_t find_leader_deadline(const struct node *node)
 {
     if (node->leader != 0 || !modes_can_begin_own_work(node) ||
@@ -439,7 +466,8 @@ static void find_leader(struct node *node)
 
 /* ---- work per loop iteration */
 
-/* Completes expired requests (UINT64_MAX: all) with their outcome, which may be "unknown". */
+/* Fails the requests whose deadline has passed at `now_ms`. UINT64_MAX fails all requests. A write
+ * that was already proposed ends with the outcome "unknown". */
 static void end_requests(struct node *node, uint64_t now_ms)
 {
     writes_expire(node, now_ms);
@@ -458,8 +486,10 @@ static void tick(struct node *node)
     peers_expire(node, node->now_ms);
     promise_expire(node, node->now_ms);
     repair_tick(node);
-    reads_update_freshness(node); /* a leader gets no heartbeats that would do this */
-    /* An earlier run's announcement may have been applied since this run checked its own. */
+    /* A follower makes this call when a heartbeat arrives, but a leader receives none. */
+    reads_update_freshness(node);
+    /* An entry from before the restart, with the node's old addresses, may have been applied only
+     * now. Then the current addresses must be published again. */
     if (node->timers->announce_ms == UINT64_MAX && !is_announced(node))
         node->timers->announce_ms = node->now_ms;
 }
@@ -514,8 +544,10 @@ static void fetch(struct node *node)
     if (fetch_begins_install(node))
         node->state->ops->install(node->state, on_installed, node);
     fetch_run(node);
+    /* If the node has caught up from the log after all, it no longer needs the snapshot for which
+     * it had no space. */
     if (!node->modes.stateless && statemachine_applied(node->sm) >= node->missed_index)
-        node->modes.snapshot_too_large = false; /* it has caught up from the log after all */
+        node->modes.snapshot_too_large = false;
 }
 
 static bool has_requests(const struct node *node)
@@ -549,8 +581,9 @@ struct node_task {
     uint64_t (*deadline)(const struct node *node);
     /* Called once by node_free, while the state of all modules still exists. */
     void (*fini)(struct node *node);
-    /* For a task whose processor time grows with the data.  With the value N, `run` may spend 1/N
-     * of what is left of the iteration's work budget.  It finds that amount in node->work. */
+    /* Limits a task whose processor time grows with the data. Each iteration has a budget of
+     * processor time. With the value N, `run` may spend 1/N of what earlier tasks have left of that
+     * budget, and finds the amount in node->work. */
     unsigned budget_divisor;
     /* A witness has no data, so it calls `run` and `deadline` only if this is true. */
     bool runs_on_witness;
@@ -562,7 +595,8 @@ struct node_task {
  * that produce its input.  A task that came too early would see that input an iteration late, or
  * only with the next event. */
 static const struct node_task TASKS[] = {
-    /* Any step of the Raft core may send a message, with a receipt, so these two start first. */
+    /* Any step of the Raft core may send a message, and a follower's acknowledgements are signed by
+     * lost_writes.c. So these two modules start first. */
     { .start = outbox_start },
     { .start = lost_start },
 
@@ -579,7 +613,7 @@ static const struct node_task TASKS[] = {
     { .start = leadership_start, .run = leadership_run },
 
     /* Apply committed entries, which completes writes and reads, and then notify the watchers.
-     * Clients wait for both tasks, so they get the largest parts of the budget. */
+     * Clients wait for both tasks, so each may use half of the remaining processor time. */
     { .start = apply_start, .run = apply, .budget_divisor = 2 },
     { .start = watches_start,
       .run = watches_run,
@@ -602,7 +636,7 @@ static const struct node_task TASKS[] = {
       .deadline = every_second,
       .budget_divisor = 8 },
 
-    /* Maintain the log and the state. */
+    /* Shorten the log, transfer snapshots, and check or repair the state's file. */
     { .start = term_history_start },
     { .run = compact_run },
     { .start = fetch_start, .run = fetch, .deadline = fetch_deadline, .fini = fetch_fini },
@@ -613,7 +647,7 @@ static const struct node_task TASKS[] = {
      * has read from the empty state of a damaged node. */
     { .start = repair_start, .run = repair_run, .deadline = repair_deadline },
 
-    /* Membership. */
+    /* Find the leader, carry out requested changes of the members, and promote learners. */
     { .run = find_leader, .deadline = find_leader_deadline, .runs_on_witness = true },
     { .run = change_run, .runs_on_witness = true },
     { .start = promotion_start, .run = promotion_run, .deadline = promotion_deadline },
@@ -639,13 +673,14 @@ static const struct node_task TASKS[] = {
     /* A stopping leader hands over its leadership only after it has proposed its last writes. */
     { .run = stop, .deadline = stop_deadline, .runs_on_witness = true },
 
-    /* Any task above may have asked for a flush of the state.  The log drops its old entries in a
-     * write of their own only if no proposal above has taken that job along. */
+    /* Any task above may have asked for a flush of the state. Dropping old log entries normally
+     * shares a transaction with new entries, so log_writer_flush must come after writes_run. */
     { .run = apply_flush, .deadline = apply_deadline, .runs_on_witness = true },
     { .run = log_writer_flush, .fini = log_writer_stop },
 
-    /* Slow reading comes last, while the disks and the peers work on what was sent above.  One
-     * write takes several iterations, and large reads delay each, so they get a small part. */
+    /* Slow reading comes last, while the disks and the peers work on what was sent above. A write
+     * needs several iterations, and large reads lengthen each of them, so those reads get only a
+     * small part of the processor time. */
     { .run = apply_prefetch, .budget_divisor = 4 },
     { .run = reads_run_large, .budget_divisor = 16 },
     /* Any task may have changed this node's health, or waited for the disk.  Report that now. */
@@ -689,7 +724,7 @@ uint64_t node_deadline(const struct node *node)
     return due;
 }
 
-/* ---- completions */
+/* ---- jobs that the storage threads have finished */
 
 static void log_done(void *arg, struct log_job *job)
 {
@@ -817,7 +852,7 @@ static enum err boot_stores(struct node *node, char *message)
                  "the state is newer (entry %" PRIu64 ") than the log (entry %" PRIu64
                  "): the log directory was lost or replaced",
                  statemachine_applied(node->sm), log.last);
-    } else if (statemachine_applied(node->sm) < log.base && !node->modes.stateless) { /* B53 */
+    } else if (statemachine_applied(node->sm) < log.base && !node->modes.stateless) {
         err = ERR_CORRUPT;
         snprintf(message, STORAGE_MESSAGE_MAX,
                  "the log begins after entry %" PRIu64 ", the state ends at entry %" PRIu64 ": "
@@ -894,8 +929,8 @@ enum err node_new(const struct node_config *config, const struct node_host *host
     node->on_step = on_step;
     node->complete = status_complete;
     node->on_admission = on_admission;
-    /* Replies meant for an earlier run must not match this run's requests (B40), so the high 32
-     * bits are random and nonzero. */
+    /* A peer's late reply to an earlier process of this node must not match a request of this
+     * process. So the high 32 bits of the request ids are random, and never zero. */
     node->next_request = (node->config.seed | 1) << 32;
 
     enum err err = boot_stores(node, message);

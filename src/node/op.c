@@ -1,4 +1,5 @@
-/* op.c - the memory that an op owns: how results are copied into it, and released. */
+/* op.c - manages the memory that a client request (`struct op`) owns. Results are copied into the
+ * op, so they stay valid when the state changes, and another thread may read them. */
 #include <holdfast/op.h>
 
 #include <stdlib.h>
@@ -22,7 +23,7 @@ void op_next_page(struct op *op)
     op_clear_result(op);
 }
 
-/* ---- results */
+/* ---- storing and freeing results */
 
 void op_set_why(struct op *op, const char *why)
 {
@@ -30,7 +31,8 @@ void op_set_why(struct op *op, const char *why)
     op->why = why != NULL ? memory_strdup(why) : NULL;
 }
 
-/* Stores the results, followed by their values: in the op if they fit, else in one allocation. */
+/* Copies the results, followed by the bytes of their values, into one block. A single result
+ * without a value fits into the op itself, so the common write needs no allocation. */
 void op_set_write_result(struct op *op, const struct command_result *result)
 {
     struct write_op *write = &op->write;

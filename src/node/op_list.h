@@ -1,4 +1,5 @@
-/* op_list.h - lists of pending client requests. */
+/* op_list.h - queues of pending client requests (`struct op`), oldest first. An op has one link, so
+ * it is in at most one queue. */
 #ifndef NODE_OP_LIST_H
 #define NODE_OP_LIST_H
 
@@ -9,7 +10,7 @@ TAILQ_HEAD(op_list, op);
 
 enum { FORWARDED_TIMEOUT_MAX_MS = 10 * 60 * 1000 };
 
-/* Takes the oldest off the list; NULL: it is empty. */
+/* Removes and returns the oldest op, or returns NULL if the list is empty. */
 static inline struct op *op_list_pop(struct op_list *list)
 {
     struct op *op = TAILQ_FIRST(list);
@@ -18,7 +19,8 @@ static inline struct op *op_list_pop(struct op_list *list)
     return op;
 }
 
-/* Initialises `expired`, and moves expired ops to it; with `cancelled`, cancelled ops too. */
+/* Initialises `expired`, and moves the ops whose deadline has passed from `list` to `expired`. If
+ * `with_cancelled` is true, also moves the ops that their clients have cancelled. */
 static inline void op_list_expire(struct op_list *list, uint64_t now_ms, bool with_cancelled,
                                   struct op_list *expired)
 {
@@ -34,7 +36,8 @@ static inline void op_list_expire(struct op_list *list, uint64_t now_ms, bool wi
     }
 }
 
-/* The timeout to send with a forwarded request. */
+/* Returns the milliseconds until the op's deadline, at most ten minutes. A follower sends this
+ * timeout along when it forwards the request to the leader. */
 static inline uint32_t op_time_left(const struct op *op, uint64_t now_ms)
 {
     return (uint32_t)min_u64(excess(op->deadline_ms, now_ms), FORWARDED_TIMEOUT_MAX_MS);

@@ -1,5 +1,6 @@
-/* peers.c - maintains the table of other nodes and sends frames to them.  Follows address changes,
- * and detects duplicate requests. */
+/* peers.c - maintains the table of other nodes, and sends messages to them. The table is a small
+ * array, and removing a peer moves the later ones. So do not keep a pointer to a peer across a call
+ * that may add or remove one. */
 #include "peers.h"
 
 #include <holdfast/blob.h>
@@ -11,7 +12,8 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { FORGET_MS = 60 * 1000 }; /* a non-member is dropped after this long without contact */
+/* A node that is not a member is dropped from the table after this long without contact. */
+enum { FORGET_MS = 60 * 1000 };
 
 struct peer *peers_find(const struct node *node, raft_id id)
 {
@@ -64,7 +66,8 @@ struct peer *peers_add(struct node *node, raft_id id, const char *raft_addr)
     return peer;
 }
 
-/* The advertised address can be trusted: the transport lets only one process of a peer through. */
+/* The advertised address can be trusted, because the transport has authenticated the peer, and
+ * accepts only one process for each peer id. */
 void peers_note_address(struct node *node, struct peer *peer, const char *raft_addr)
 {
     if (strcmp(peer->raft_addr, raft_addr) == 0)
@@ -75,7 +78,8 @@ void peers_note_address(struct node *node, struct peer *peer, const char *raft_a
     peers_set_address(node, peer, raft_addr);
 }
 
-/* A follower may not have heard from a node that moved; the log has its new address. */
+/* Takes the peers' addresses from the applied state. Followers rarely talk to each other, so a
+ * follower may learn only from the log that another member has moved. */
 static void adopt_announced_addresses(struct node *node)
 {
     struct member_info announced[MEMBERS_MAX];
@@ -99,8 +103,9 @@ void peers_expire(struct node *node, uint64_t now_ms)
             remove_peer(node, &node->peers[i]);
 }
 
-/* Only the reports that can end the fence pass.  A fenced node must count for no majority.  A
- * fenced leader must also fall silent, or its followers would take it for a lasting leader. */
+/* A fenced node must not count for any majority, so only the status reports pass, which can end the
+ * fence. In particular a fenced leader must fall silent. Otherwise its followers would conclude
+ * that their cluster still works. */
 bool peers_fence_stops(const struct node *node, const struct frame *frame)
 {
     return node->modes.fenced && frame->type != FRAME_REPORT && frame->type != FRAME_REPORT_REPLY;
@@ -127,7 +132,8 @@ void peers_greet(struct node *node, raft_id to)
     peers_send(node, to, LANE_CONTROL, false, &(struct frame){ .type = FRAME_INFO, .request = 0 });
 }
 
-/* A recovered node leaves its old cluster alone: it may be a copy of a running member. */
+/* After `holdfast recover`, a node does not contact the members of its old cluster. Its data
+ * directory may be a copy of a member that still runs there. */
 void peers_greet_all(struct node *node)
 {
     for (uint32_t i = 0; i < node->n_peers; i++)
@@ -135,9 +141,10 @@ void peers_greet_all(struct node *node)
             peers_greet(node, node->peers[i].id);
 }
 
-/* A request id is a random number per process run (high bits) and a counter.  Requests arrive in
- * order on a lane, so one that is not newer than the last of its run is a duplicate.  Runs have no
- * order: a late request of a dead process may arrive after those of its successor. */
+/* The high 32 bits of a request id are random for each process, and the low bits are a counter. The
+ * requests of one process arrive in order, so an id that is not higher than the last one is a
+ * duplicate. A late request of a dead process can arrive after those of its successor, so the last
+ * id is kept for each of the peer's recent processes. */
 bool peers_is_duplicate(struct peer *peer, uint64_t request)
 {
     enum { RUNS = sizeof peer->last_requests / sizeof peer->last_requests[0] };

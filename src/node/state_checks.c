@@ -1,7 +1,8 @@
-/* state_checks.c - connects the state verifier to the state machine, and reports damage.
+/* state_checks.c - lets the verifier of state files (verify.h) check that the state machine can
+ * load a file, and reports damage that a running node finds.
  *
- * Valid checksums do not prove that the contents are usable, and a state that the state machine
- * rejects would make every later start fail. */
+ * Valid checksums do not prove that the contents are usable. If a snapshot that the state machine
+ * rejects were installed, every later start would fail. */
 #include "node_private.h"
 
 #include <holdfast/err.h>

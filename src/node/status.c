@@ -1,4 +1,5 @@
-/* status.c - builds the node's status, statistics and member list, and completes ops with them. */
+/* status.c - collects the node's status, statistics and member list from all modules. /status,
+ * /metrics and `holdfast doctor` show them. */
 
 #include "status.h"
 
@@ -54,7 +55,9 @@ static void leader_http(const struct node *node, char out[ADDRESS_MAX + 1])
         copy_text(out, ADDRESS_MAX + 1, leader != NULL ? leader->http_addr : slice_text(""));
 }
 
-/* If all voters with data can lead, one has the marked entry and is about to be elected. */
+/* Explains why there is no leader. The witness knows of an entry at the index `mark` that this node
+ * lacks, so it refuses to vote for this node. Lists the voters that may have that entry, but are
+ * down or cannot lead. If there are none, another voter is about to be elected. */
 static void note_refusal(const struct node *node, raft_index mark, struct node_status *out)
 {
     struct node_member members[MEMBERS_MAX];
@@ -72,7 +75,8 @@ static void note_refusal(const struct node *node, raft_index mark, struct node_s
 static void witness_status(const struct node *node, struct node_status *out)
 {
     out->witness = node_is_witness(node);
-    if (out->witness) /* it neither lags nor takes data */
+    /* A witness stores no entries, so it must not appear to lag or to have free space. */
+    if (out->witness)
         out->leader_commit = out->free_bytes = 0;
     out->bypassed = node->modes.bypassed;
     if (node->fewer_copies_ms != 0)
@@ -133,7 +137,8 @@ void node_status(const struct node *node, struct node_status *out)
     out->leader_commit = node->role == RAFT_LEADER ? node->commit : node->leader_commit;
     out->compacted = statemachine_compacted(node->sm);
     out->compacted_early = retention_compacted_early(node);
-    /* Not the log's latest: another leader may replace the entry that raises it. */
+    /* Report the version of the applied configuration. A later entry that raises the version may
+     * still be replaced by another leader. */
     out->cluster_version = node->configs->at[0].configuration.members.version;
     out->bootstrapping = configs_bootstrapping(node);
     out->voter = configs_is_voter(node, out->id);
@@ -207,12 +212,15 @@ uint32_t node_members(const struct node *node, struct node_member *out)
         member->blocked = peer != NULL && peer->is_blocked;
         if (peer != NULL && node->role == RAFT_LEADER)
             member->acknowledge_us = peer->pace.ack_us;
-        /* The first configuration does not record the kinds. */
+        /* The initial configuration does not say which members are witnesses, so also use what the
+         * member reports about itself. */
         member->witness =
             at->witness || (peer != NULL ? peer->report.witness : node_is_witness(node));
         member->can_lead = at->voter && !member->witness && health_of(node, at->id) <= HEALTH_FULL;
         member->priority = peer != NULL ? peer->report.priority : node->config.leader_priority;
-        if (peer != NULL && peer->moved) /* it cannot announce an address that nobody reaches */
+        /* A member that has moved may be unable to commit its new address until the others reach it
+         * there. So prefer the address from which it has contacted this node. */
+        if (peer != NULL && peer->moved)
             memcpy(member->raft_addr, peer->raft_addr, sizeof member->raft_addr);
     }
     return current->members.n;
@@ -234,7 +242,8 @@ static uint32_t list_transfers(const struct node *node, struct node_transfer *ou
     return n + sender_transfers(node, out + n, NODE_TRANSFERS_MAX - n);
 }
 
-/* Terms never fall along a log, so a binary search finds where each begins. */
+/* Returns the first index of `term` in the log, given its `last` index. Terms never decrease along
+ * the log, so a binary search works. */
 static raft_index first_index_of_term(const struct raft *raft, raft_term term, raft_index last)
 {
     raft_index low = raft_first_index(raft);
@@ -262,7 +271,7 @@ static uint32_t newest_log_terms(const struct raft *raft, struct raft_run *out)
     return n;
 }
 
-/* ---- the end of an operation */
+/* ---- completing a client request */
 
 void status_complete(struct node *node, struct op *op)
 {
@@ -284,7 +293,8 @@ void status_complete(struct node *node, struct op *op)
         node_stats(node, op->stats);
     enum err err = op->err;
     op->done(op);
-    if (err == ERR_CORRUPT) /* whichever kind of op has met the damage */
+    /* Every request ends here, so this one check reports damage that any of them has found. */
+    if (err == ERR_CORRUPT)
         node_damaged(node, err);
 }
 
@@ -293,8 +303,8 @@ bool status_redirect_to_leader(struct node *node, struct op *op)
     struct node_status status;
     ASSERT(op->status != NULL);
     node_status(node, &status);
-    /* Without a leader, or before it has announced its address, the node waits for it: that serves
-     * the client better. */
+    /* If no leader or no address is known, a redirect would not help the client. The request then
+     * waits on this node instead. */
     if (status.role == RAFT_LEADER || status.leader_http[0] == '\0')
         return false;
     op->elsewhere = true;

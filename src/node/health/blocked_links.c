@@ -1,8 +1,9 @@
-/* blocked_links.c - combines what both ends know of each link, and finds the members whose entries
- * would reach a majority.
+/* blocked_links.c - works out, from the reports of all members, which of them could get entries to
+ * a majority although some links lose large messages.
  *
- * A link counts as working until large data has stalled on it.  So if all links are bad, the
- * leadership moves until the members know that, and then stays. */
+ * A link counts as working until a large message has stalled on it. So if all links are blocked,
+ * each member may lead once. After that all members know of the problem, and the leadership stops
+ * moving. */
 #include "blocked_links.h"
 
 #include "../membership/configs.h"
@@ -13,7 +14,8 @@
 
 #include <inttypes.h>
 
-/* Most stalls end with the next connection, so a link gets one timeout to recover. */
+/* A link counts as blocked only after a commit timeout, because the transport reconnects when a
+ * large message stalls, and that usually helps. */
 bool blocked_links_update(struct node *node)
 {
     bool has_any = false;
@@ -32,7 +34,8 @@ bool blocked_links_update(struct node *node)
     return has_any;
 }
 
-/* NULL: this node, or a member that is silent. */
+/* Returns the member's last status report. Returns NULL if that report is outdated, or if `id` is
+ * this node. */
 static const struct member_report *report_of(const struct node *node, raft_id id)
 {
     const struct peer *peer = peers_find(node, id);
@@ -52,6 +55,7 @@ bool blocked_between(const struct node *node, raft_id a, raft_id b)
     return is_blocked_at(node, a, b) || is_blocked_at(node, b, a);
 }
 
+/* Whether the member `asker` has recently heard from the member `id`. */
 static bool answers(const struct node *node, raft_id asker, raft_id id)
 {
     const struct member_report *report = report_of(node, asker);

@@ -1,17 +1,24 @@
 /* diagnosis.c - compares this node's disk, network and clock with those of a majority of the
- * voters, and debounces the result. */
+ * voters. The verdict changes only after several checks agree, so single outliers have no
+ * effect. */
 #include "diagnosis.h"
 
 enum {
-    SLOW_US = 50 * 1000, /* a faster log write or round trip is never a symptom */
+    /* A log write or round trip counts as slow only if it takes longer than SLOW_US, and more than
+     * SLOWER_TIMES as long as on a majority. */
+    SLOW_US = 50 * 1000,
     SLOWER_TIMES = 5,
-    ELECTION_PART = 3, /* a long election timeout says that long distances are expected */
+    /* A round trip counts as slow only above 1/ELECTION_PART of the election timeout. An operator
+     * who configures a long timeout expects long distances. */
+    ELECTION_PART = 3,
+    /* A wall clock counts as wrong if it differs from those of a majority by more than this. */
     CLOCK_OFF_MS = 1000,
 };
 
 #define UNKNOWN INT64_MAX
 
-/* The smallest bound that covers the values of a majority of the voters. */
+/* Returns the smallest value that a majority of the voters does not exceed. values[i] belongs to
+ * all->at[i]. For three voters, that is the median. */
 static int64_t majority_bound(const struct cluster_sample *all, const int64_t *values)
 {
     int64_t bound = UNKNOWN;
@@ -92,7 +99,8 @@ uint8_t diagnosis_symptoms(const struct cluster_sample *all)
 
 void diagnosis_advance(struct degradation_tracker *tracker, uint8_t symptoms, uint32_t onset_checks)
 {
-    /* GCC 12 at -O2 miscompiles a comparison of the two single bits. */
+    /* Compare the whole masks, and extract the bits afterwards. GCC 12 at -O2 miscompiles a
+     * comparison of the two extracted bits. */
     unsigned contradicted = tracker->degraded ^ symptoms;
     for (int i = 0; i < DEGRADATIONS; i++) {
         bool degraded = tracker->degraded >> i & 1;

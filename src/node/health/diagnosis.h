@@ -1,10 +1,12 @@
-/* diagnosis.h - is this node's disk, network or clock much worse than that of a majority?  Pure.
+/* diagnosis.h - decides whether this node's disk, network or clock is much worse than that of a
+ * majority. The functions are pure: they use only their arguments.
  *
- * Every rule compares, so trouble that all members share, such as overload, marks none of them as
- * degraded.  A measurement that is not known never counts against a node.
+ * A bad measurement is a *symptom*. A node whose symptom lasts is *degraded*, and should not lead.
+ * Every rule compares the node with a majority, so trouble that all members share, such as
+ * overload, degrades none of them. An unknown measurement never counts against a node.
  *
- * Example: log writes take 200, 4 and 5 ms on three voters.  A majority needs at most 5 ms, so the
- * first node has a slow disk.  With 200, 180 and 5 ms none has. */
+ * Example: log writes take 200, 4 and 5 ms on three voters. A majority needs at most 5 ms, so the
+ * first node has a slow disk. With 200, 180 and 5 ms, no node has a slow disk. */
 #ifndef NODE_HEALTH_DIAGNOSIS_H
 #define NODE_HEALTH_DIAGNOSIS_H
 
@@ -15,34 +17,44 @@
 struct member_sample {
     raft_id id;
     bool voter;
-    struct measurements measured; /* zeros: it does not answer */
-    int64_t clock_ahead_ms;       /* of this node's clock */
+    /* The disk and link latencies that the member has reported. All are 0 if it does not answer. */
+    struct measurements measured;
+    int64_t clock_ahead_ms; /* How far the member's wall clock is ahead of this node's. */
 };
 
 struct cluster_sample {
-    uint32_t n, self; /* number of members; this node's index */
+    uint32_t n, self; /* `at` has `n` members, and at[self] is this node. */
     uint32_t election_min_ms;
     struct member_sample at[MEMBERS_MAX];
 };
 
-/* The round trip from a member to the nearest majority; 0: not known, or it needs no other. */
+/* Returns the round-trip time within which all->at[member] reaches a majority of the voters.
+ * Returns 0 if that is unknown, or if the member alone is a majority. */
 uint32_t diagnosis_majority_us(const struct cluster_sample *all, uint32_t member);
-/* How far this node's clock is ahead of (or behind) those of a whole majority. */
+/* Returns by how much this node's wall clock is ahead of every clock of some majority, or a
+ * negative value if it is behind all of them. Returns 0 if neither is so. */
 int64_t diagnosis_clock_ms(const struct cluster_sample *all);
-/* A log write or round trip that takes this long is a symptom. */
+/* Whether a log write or round trip of `own_us` is abnormally slow, when a majority needs at most
+ * `majority_us`. */
 bool diagnosis_is_slow(int64_t own_us, int64_t majority_us);
-/* Bits by enum degradation. */
+/* Returns a bit mask of what is abnormally bad on this node now: its disk, network or clock. The
+ * bit numbers are the values of enum degradation. */
 uint8_t diagnosis_symptoms(const struct cluster_sample *all);
 
 enum { RECOVERY_CHECKS = 5 };
 
 struct degradation_tracker {
-    uint8_t degraded;              /* bits by enum degradation */
-    uint32_t checks[DEGRADATIONS]; /* consecutive checks that contradict `degraded` */
+    /* The causes for which the node counts as degraded, as a mask with a bit for each enum
+     * degradation. */
+    uint8_t degraded;
+    /* For each cause, the number of consecutive checks whose result has differed from
+     * `degraded`. */
+    uint32_t checks[DEGRADATIONS];
 };
 
-/* A degradation begins after `onset_checks` consecutive checks with its symptom, and ends after
- * RECOVERY_CHECKS without.  Counting checks instead of time makes process pauses harmless. */
+/* Records the result of one check. The node becomes degraded after `onset_checks` consecutive
+ * checks with a symptom, and recovers after RECOVERY_CHECKS checks without it. Checks are counted
+ * instead of time, so that a paused process does not become degraded by one bad sample. */
 void diagnosis_advance(struct degradation_tracker *tracker, uint8_t symptoms,
                        uint32_t onset_checks);
 

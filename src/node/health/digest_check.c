@@ -1,17 +1,20 @@
-/* digest_check.c - verifies that all nodes hold the same data.
+/* digest_check.c - verifies that all nodes hold the same data, by comparing hashes (digests) of
+ * their states.
  *
- * The leader asks every node, itself included, for the state digest at its last log index, which no
- * node can be far past.  Each replies once it has applied that entry.  The digest reported by a
- * majority of the voters is agreed.  The leader sends it to nodes that reported another or none,
- * and each compares it with its own.  A node that differs neither serves clients nor leads until it
- * is replaced, even after a restart.  Its digests no longer count; its Raft vote does.
+ * In each *round*, the leader asks every node, including itself, for the digest of its state at the
+ * leader's last log index. No node can be far past that index. Each node replies once it has
+ * applied that entry. A digest that a majority of the voters reports is the *agreed* digest. The
+ * leader sends it to the nodes, and each compares it with its own. A node that differs neither
+ * serves clients nor leads until it is replaced, even after a restart. Its digests no longer count,
+ * but its Raft vote does.
  *
- * The leader itself may be faulty, so its claim is not final.  The node stops serving and asks the
- * other members for their digests.  It marks itself as different only if a majority, counting the
- * leader, confirms the claim.  Otherwise it resumes once a leader sends a matching agreed digest.
+ * The leader itself may be faulty, so a node does not simply believe that it differs. It stops
+ * serving, and asks the other members for their digests. It marks itself as diverged only if a
+ * majority, counting the leader, confirms the leader's digest. Otherwise it resumes when a leader
+ * sends an agreed digest that matches its own.
  *
- * If a majority replies but no digest has a majority, all nodes that replied stop serving.  The
- * leader keeps asking, so that a returning member can break the tie.  The Raft core is not
+ * If a majority replies but no digest has a majority, all nodes that replied stop serving. The
+ * leader keeps asking, so that a returning member can break the tie. The Raft core is not
  * involved. */
 #include "digest_check.h"
 
@@ -28,40 +31,59 @@
 #include <string.h>
 
 enum {
-    NEWEST_MAX = 1024,   /* entries for which the state's digest is remembered */
-    ASKED_MAX = 8,       /* additional digests remembered because they were requested */
-    ROUND_TIMEOUTS = 10, /* election timeouts after which the same question is asked again */
+    /* The state's digest is remembered for this many of the last applied entries. */
+    NEWEST_MAX = 1024,
+    ASKED_MAX = 8, /* This many digests that a peer has asked for are remembered for longer. */
+    /* After this many election timeouts, the leader starts a new comparison even if no entry was
+     * added. */
+    ROUND_TIMEOUTS = 10,
 };
 
 struct digest_sample {
-    raft_index index; /* 0: none */
-    uint64_t digest;  /* of the state after this entry */
+    raft_index index; /* The index of a log entry, or 0 if this sample is unused. */
+    uint64_t digest;  /* The hash of the state after that entry was applied. */
 };
 
 struct digests {
-    struct digest_sample newest[NEWEST_MAX]; /* by index */
+    /* The digest after entry i is at newest[i % NEWEST_MAX]. */
+    struct digest_sample newest[NEWEST_MAX];
     struct digest_sample asked[ASKED_MAX];
     uint32_t n_asked;
-    struct digest_sample agreed; /* by a majority of the voters, the last that this node knows of */
-    bool counted;                /* this node has counted their answers itself */
-    uint64_t verification; /* request that verifies a leader's claim with the peers; 0: none */
+    /* The latest digest that a majority of the voters has reported, as far as this node knows. */
+    struct digest_sample agreed;
+    /* True if this node, as leader, has counted the replies for `agreed` itself. Otherwise it has
+     * only the leader's word for `agreed`. */
+    bool counted;
+    /* If the leader has sent a digest that differs from this node's, `claimed` holds that digest,
+     * and this node asks the other members to confirm it. This field is the id of that request, or
+     * 0. */
+    uint64_t verification;
     struct digest_sample claimed;
 
-    /* the current round, on leader and follower */
-    uint64_t round; /* its number */
+    /* The request id of the current round, in which the leader of `round_term` asks all members for
+     * their digests at `index`. */
+    uint64_t round;
     raft_term round_term;
     raft_index index;
-    raft_id wanted_by; /* the leader waits until this node has applied it; 0: no */
+    /* On a follower, the leader that awaits a reply once `index` is applied here, or 0. */
+    raft_id wanted_by;
+    /* On the leader, the time at which the round began. */
     uint64_t round_ms;
-    uint64_t due_ms; /* as leader: begun; next periodic send */
+    uint64_t due_ms; /* On the leader, the time at which it sends its requests again. */
+    /* On the leader, true if a majority has reported the same digest in this round. */
     bool decided;
-    bool undecided; /* as leader: there is a majority; all differ */
-    bool missed;    /* as leader: a node could not supply a digest */
-    bool changed;   /* for the next run: divergence changed, or our digest is ready */
+    /* On the leader, true if a majority has replied, but no digest has a majority. */
+    bool undecided;
+    bool missed; /* On the leader, true if some member has replied without a digest. */
+    /* Tells the next digest_run that this node's divergence has changed, or that the leader's own
+     * digest for the round has become available. */
+    bool changed;
 };
 
-/* ---- this node's past digests */
+/* ---- the digests of this node's recent states */
 
+/* Stores this node's digest after the entry `index` in `out`. Returns false if that entry is not
+ * applied yet, or if its digest is forgotten. */
 static bool digest_at(const struct node *node, raft_index index, uint64_t *out)
 {
     const struct digests *d = node->digests;
@@ -73,7 +95,8 @@ static bool digest_at(const struct node *node, raft_index index, uint64_t *out)
     return index > 0 && sample->index == index;
 }
 
-/* Remembers a digest until the round's result arrives. */
+/* Keeps a digest that the leader has asked for. Under load, `newest` could overwrite that digest
+ * before the majority's digest arrives for comparison. */
 static void remember_digest(struct node *node, raft_index index, uint64_t digest)
 {
     struct digests *d = node->digests;
@@ -81,7 +104,7 @@ static void remember_digest(struct node *node, raft_index index, uint64_t digest
     d->n_asked++;
 }
 
-/* ---- divergence */
+/* ---- recording whether this node's data differs */
 
 static void log_divergence(const struct node *node, enum state_divergence divergence,
                            raft_index index)
@@ -119,7 +142,7 @@ void digest_contradicted(struct node *node, raft_index index)
     set_divergence(node, DIVERGENCE_UNDECIDED, index);
 }
 
-/* ---- verifying a leader's claim that this node has diverged */
+/* ---- asking the other members whether the leader is right that this node's data differs */
 
 static void count_confirmations(struct node *node)
 {
@@ -153,7 +176,8 @@ static void verify_claim(struct node *node)
     count_confirmations(node);
 }
 
-/* Compares with what is agreed, if this node knows its own. */
+/* Compares this node's digest with the one that a majority has reported, and updates the node's
+ * divergence. Does nothing if this node has no digest for that index. */
 static void compare_with_agreed(struct node *node)
 {
     const struct digest_sample *agreed = &node->digests->agreed;
@@ -172,7 +196,7 @@ static void compare_with_agreed(struct node *node)
         set_divergence(node, DIVERGENCE_NONE, agreed->index);
 }
 
-/* ---- the leader's requests */
+/* ---- the leader asks the members for their digests */
 
 static void send_request(struct node *node, const struct peer *peer)
 {
@@ -208,8 +232,9 @@ static void log_agreeing_peer(struct peer *peer, raft_index index)
     peer->digest.logged = false;
 }
 
-/* Each periodic send asks those that have not answered, or differ.  All learn once how the round
- * has ended, as soon as it has. */
+/* Sends the leader's request, which also carries the latest result. A periodic call repeats the
+ * request to every member that has not agreed yet. Any other call only sends the result of a round
+ * that has just ended, once to each member. */
 static void send_requests(struct node *node, bool is_periodic)
 {
     const struct digests *d = node->digests;
@@ -247,14 +272,15 @@ static void begin_round(struct node *node, uint64_t now_ms)
         remember_digest(node, d->index, own);
 }
 
-/* ---- replies */
+/* ---- the leader counts the replies */
 
+/* The digests that `n` of the `voters` have reported. */
 struct count {
     uint64_t votes[RAFT_MEMBERS_MAX];
     uint32_t n;
     uint32_t voters;
     uint32_t best;
-    uint64_t digest; /* of the best */
+    uint64_t digest; /* The most frequent digest, which `best` voters have reported. */
 };
 
 static void count_vote(struct count *count, uint64_t digest)
@@ -294,7 +320,9 @@ static void count_votes(struct node *node, struct count *count)
     }
 }
 
-/* Waits for all replies before giving up on a majority: the faulty node may have replied first. */
+/* Ends the round if a majority has reported the same digest. Before it concludes that no digest has
+ * a majority, it waits for all voters or for a timeout, because the faulty node may have replied
+ * first. */
 static void decide(struct node *node)
 {
     struct digests *d = node->digests;
@@ -340,7 +368,7 @@ void digest_on_reply(struct node *node, raft_id from, const struct frame *frame)
     send_requests(node, false);
 }
 
-/* ---- followers */
+/* ---- a follower answers the request for its digest */
 
 static void send_reply(struct node *node, raft_id to, uint64_t request, raft_index index)
 {
@@ -359,17 +387,20 @@ static void send_reply(struct node *node, raft_id to, uint64_t request, raft_ind
 void digest_on_request(struct node *node, raft_id from, const struct frame *frame)
 {
     struct digests *d = node->digests;
-    if (from != node->leader) { /* another follower verifies a claim */
+    /* The sender is another follower, which wants to verify a digest that it got from the
+     * leader. */
+    if (from != node->leader) {
         send_reply(node, from, frame->request, frame->digest.index);
         return;
     }
     if (frame->digest.term != node->term)
         return;
     if (d->round_term == node->term && frame->request < d->round)
-        return; /* the network has delayed it */
+        return; /* This is a delayed request of an earlier round. */
     d->round_term = node->term;
     d->round = frame->request;
-    /* An agreed digest for a future entry is kept until that entry is applied. */
+    /* If the majority's previous digest is for an entry that this node has not applied yet, keep
+     * that digest. Otherwise a node that always lags would never get to compare one. */
     if (frame->digest.agreed_index > 0 && d->agreed.index <= statemachine_applied(node->sm)) {
         d->agreed = (struct digest_sample){ frame->digest.agreed_index, frame->digest.agreed };
         d->counted = false;

@@ -1,4 +1,7 @@
-/* digest_check.h - finds nodes whose data differs from the others'. */
+/* digest_check.h - finds nodes whose data differs from the other members'.
+ *
+ * The *digest* is a hash of the whole state, which is updated with each applied entry. The leader
+ * regularly compares the members' digests at one log index (docs/internals/DIGESTS.md). */
 #ifndef NODE_HEALTH_DIGEST_CHECK_H
 #define NODE_HEALTH_DIGEST_CHECK_H
 
@@ -7,15 +10,21 @@
 #include <holdfast/raft.h>
 #include <holdfast/wire.h>
 
-void digest_start(struct node *node);   /* also when the state was replaced */
-void digest_applied(struct node *node); /* one entry */
-/* True: this node's data may have diverged, and no client may see it (node_is_diverged). */
+/* Call at startup, and again when a snapshot has replaced the state. */
+void digest_start(struct node *node);
+/* Call after each applied entry, to remember the state's digest at that index. */
+void digest_applied(struct node *node);
+/* On the leader, asks the members for their digests when that is due. Returns true if this node's
+ * data may just have been found to differ; the caller must then fail the pending requests. */
 bool digest_run(struct node *node, uint64_t now_ms);
 uint64_t digest_deadline(const struct node *node);
+/* These two functions handle a peer's FRAME_DIGEST and FRAME_DIGEST_REPLY. */
 void digest_on_request(struct node *node, raft_id from, const struct frame *frame);
 void digest_on_reply(struct node *node, raft_id from, const struct frame *frame);
-/* This node's log and the cluster's hold different entries at `index`. */
+/* Reports that this node has committed another entry at `index` than the rest of the cluster. The
+ * node stops serving clients until a majority has confirmed its digest. */
 void digest_contradicted(struct node *node, raft_index index);
-raft_index digest_asked(const struct node *node); /* the entry that the current request is about */
+/* Returns the log index at which the digests are currently being compared. */
+raft_index digest_asked(const struct node *node);
 
 #endif

@@ -1,6 +1,8 @@
-/* health_probes.c - exchanges status reports between members, and measures disk, links and
- * clocks.  A measurement is the best of its last samples:
- * load delays some of them, a bad disk or link delays all. */
+/* health_probes.c - exchanges status reports between the members, and measures the disk, the links
+ * and the clocks.
+ *
+ * A measured latency is the minimum of the last few samples. Load delays only some samples, whereas
+ * a bad disk or link delays all of them. */
 
 #include "health_probes.h"
 
@@ -26,23 +28,31 @@
 
 enum {
     CHECK_MIN_MS = 50,
-    ONSET_CHECKS = 20,     /* minimum checks per config.degraded_after_ms; shortens the interval */
-    SILENT_MS = 3000,      /* an older report or reply is ignored */
-    DISK_IDLE_CHECKS = 10, /* checks without a write before disk samples are discarded */
+    /* A node counts as degraded only after at least this many bad checks. If --degraded-after is
+     * short, the checks become more frequent to reach that number. */
+    ONSET_CHECKS = 20,
+    SILENT_MS = 3000, /* A peer's report or reply counts as outdated after this time. */
+    /* After this many checks without a write to the log, the disk's latency counts as unknown. */
+    DISK_IDLE_CHECKS = 10,
 };
 _Static_assert((CHECK_MIN_MS * ONSET_CHECKS) == DEGRADED_AFTER_MIN_MS,
                "the option is not rounded up");
-#define CLOCK_APART_MAX_MS (1ULL << 50) /* whatever a peer claims, sums do not overflow */
+/* A peer's clock difference is capped at this value, so that no sum can overflow. */
+#define CLOCK_APART_MAX_MS (1ULL << 50)
 
 struct probes {
+    /* The time of the next measurement and report. */
     uint64_t check_ms;
     uint64_t started_us;
-    uint32_t space_changes; /* as last reported, */
-    raft_id space_leader;   /* under this leader */
-    uint32_t pause_ms;      /* as last reported to all */
-    enum health health;     /* likewise */
+    /* The change counter of the free space, as of the last report to the leader. */
+    uint32_t space_changes;
+    /* The leader at the time of that report. A new leader needs a new report. */
+    raft_id space_leader;
+    uint32_t pause_ms;  /* The value of latency_pause_ms in the last report to all members. */
+    enum health health; /* This node's health in the last report to all members. */
     struct timings disk;
-    uint64_t log_writes, log_total_us; /* the statistics at the last check */
+    /* The number and the total duration of all log writes, as of the last check. */
+    uint64_t log_writes, log_total_us;
     uint32_t disk_idle_checks;
     struct measurements own;
     struct cluster_sample all;
@@ -53,7 +63,7 @@ struct probes {
 
 static void add_sample(struct timings *samples, uint64_t us)
 {
-    uint64_t nonzero_us = max_u64(us, 1); /* unused */
+    uint64_t nonzero_us = max_u64(us, 1); /* A sample of 0 would mark the slot as unused. */
     samples->us[samples->next] = (uint32_t)min_u64(nonzero_us, UINT32_MAX);
     samples->next = (samples->next + 1) % TIMINGS;
 }
@@ -73,7 +83,10 @@ void probes_start(struct node *node)
     node->probes->started_us = node_now_us(node);
 }
 
-/* ---- frames; `request` is the time at which the report was sent, or 0 if it needs no reply */
+/* ---- reports and their replies
+ *
+ * The `request` field of a report holds the time at which it was sent, which the reply echoes. The
+ * value 0 asks for no reply. */
 
 void probes_on_report(struct node *node, raft_id from, const struct frame *frame)
 {
@@ -97,7 +110,9 @@ void probes_on_report(struct node *node, raft_id from, const struct frame *frame
     blob_unref(roster);
 }
 
-/* A process that waits for its disk keeps its connections. */
+/* A peer may have announced that it can fall silent while it waits for its disk, which lengthens
+ * this node's timeouts. Such a peer keeps its connections open. So a lost connection means a real
+ * failure, and the timeouts return to normal. */
 void probes_peer_lost(struct node *node, raft_id id)
 {
     struct peer *peer = peers_find(node, id);
@@ -105,15 +120,19 @@ void probes_peer_lost(struct node *node, raft_id id)
         return;
     bool has_witness =
         configs_copies(configs_current(node)) < configs_voters(configs_current(node));
+    /* A witness, which may be far away, must now stand in for the peer.  Discard the peer's
+     * latencies at once, so that the timeouts adapt to those of the witness. */
     if (has_witness)
-        peer->probe.valid_until_ms = 0; /* the timeouts must stretch to the witness at once */
+        peer->probe.valid_until_ms = 0;
     if (peer->report.pause_ms == 0)
         return;
     peer->report.pause_ms = 0;
     node_wake(node);
 }
 
-/* The peer read its clock at some time during the round trip: returns the least possible offset. */
+/* Returns how far the peer's wall clock is ahead of this node's. The peer has read its clock at an
+ * unknown moment of the round trip, so this returns the possible difference that is closest to
+ * zero. */
 static int64_t clock_ahead_ms(uint64_t theirs_ms, uint64_t ours_ms, uint64_t trip_ms)
 {
     if (theirs_ms >= ours_ms)
@@ -186,7 +205,7 @@ static void report_to_all(struct node *node, bool measure)
     node->probes->health = health_own(node);
 }
 
-/* ---- the periodic check */
+/* ---- measuring this node, and comparing it with the others */
 
 static uint32_t measure_disk(struct probes *probes, const struct histogram *log_us)
 {
@@ -274,7 +293,9 @@ uint32_t probes_majority_us(const struct node *node, raft_id id)
     return us > 0 ? us : UINT32_MAX;
 }
 
-/* The leader needs each follower's charge limit; the followers need to know what it waits for. */
+/* Reports a change of this node's free space without waiting for the next regular report. The
+ * leader needs each follower's space to admit writes. If the leader has a write that waits for
+ * space, it tells all followers how much they should allocate. */
 static void report_space(struct node *node)
 {
     struct probes *probes = node->probes;
@@ -294,8 +315,10 @@ void probes_run(struct node *node)
     uint64_t now_ms = node->now_ms;
     struct probes *probes = node->probes;
     uint32_t degraded_after_ms = node->config.degraded_after_ms;
-    bool diagnoses = degraded_after_ms > 0 && !node_is_witness(node); /* it may be far away */
-    if (!diagnoses && probes->all.n > 0) {                            /* switched off by a reload */
+    /* A witness is never degraded, because it is allowed to be far away. */
+    bool diagnoses = degraded_after_ms > 0 && !node_is_witness(node);
+    /* A reload of the configuration has switched the diagnosis off, so forget its results. */
+    if (!diagnoses && probes->all.n > 0) {
         *probes = (struct probes){ .started_us = node_now_us(node) };
         node->symptoms = node->degraded = 0;
     }
@@ -308,20 +331,25 @@ void probes_run(struct node *node)
         diagnoses ? (uint32_t)min_u64(degraded_after_ms / ONSET_CHECKS, REPORT_MS) : REPORT_MS;
     every_ms = (uint32_t)max_u64(every_ms, CHECK_MIN_MS);
     probes->check_ms = now_ms + every_ms;
-    /* A node that is being removed may have to be elected, and its timeouts need measurements. */
+    /* A node outside the configuration normally sends no reports. But a node that is being removed
+     * may still have to win an election, and needs measured round trips for its timeouts. */
     bool campaigns = node->role == RAFT_PRECANDIDATE || node->role == RAFT_CANDIDATE;
     if (self < 0 && !campaigns && !node->modes.stateless && !node_is_witness(node))
         return;
     bool measures = self >= 0 && !configs_bootstrapping(node) && !node_is_witness(node);
-    if (measures) /* the leader needs them to choose a successor */
+    /* The links are measured even without a diagnosis, because the leader uses them to choose a
+     * successor. */
+    if (measures)
         measure_links(node, now_ms);
     if (measures && diagnoses) {
         collect_samples(node, (uint32_t)self, now_ms);
         diagnose(node, (uint32_t)max_u64(degraded_after_ms / every_ms, ONSET_CHECKS));
     }
     report_to_all(node, true);
+    /* A witness learns the members from the leader's replies. If it does not know the leader as a
+     * member, its list is outdated, so it sends the leader a report too. */
     if (node_is_witness(node) && configuration_slot(current, node->leader) < 0)
-        send_report(node, node->leader, true); /* for a newer roster */
+        send_report(node, node->leader, true);
 }
 
 void probes_report_changes(struct node *node)

@@ -1,8 +1,10 @@
-/* health_probes.h - the status report that each member sends to every other one, once a second.
+/* health_probes.h - the status report that each member sends to every other member, at least once a
+ * second.
  *
- * A report has the sender's health, its free space and its measurements of disk and links.  The
- * reply measures the round trip and the clocks.  So every node knows the state of all links, and
- * diagnoses itself (diagnosis.h).  Safety depends on none of this. */
+ * A report has the sender's health, its free space, and the latencies of its disk and links. The
+ * reply lets the sender measure the round trip and the difference between the clocks. So every node
+ * knows the state of all links, and can tell whether it is much slower than the others
+ * (diagnosis.h). Only availability depends on these reports, not safety. */
 #ifndef NODE_HEALTH_HEALTH_PROBES_H
 #define NODE_HEALTH_HEALTH_PROBES_H
 
@@ -13,19 +15,26 @@
 #include <holdfast/wire.h>
 
 void probes_start(struct node *node);
+/* Measures this node and sends its reports, when they are due. */
 void probes_run(struct node *node);
-void probes_report_changes(struct node *node); /* of the pause or the health; after all reads */
+/* Sends the reports at once if this node's health, or the time for which it may fall silent, has
+ * changed. Call at the end of the iteration, after all reads from disk. */
+void probes_report_changes(struct node *node);
 uint64_t probes_deadline(const struct node *node);
 void probes_on_report(struct node *node, raft_id from, const struct frame *frame);
 void probes_on_reply(struct node *node, raft_id from, const struct frame *frame);
+/* Call when the control connection to the peer has failed. */
 void probes_peer_lost(struct node *node, raft_id id);
-/* Lets this member ignore the priorities while it leads the next term. */
+/* Tells `successor` that an operator has chosen it as the next leader. For that term, it will not
+ * hand the leadership on to a member with a higher --leader-priority. */
 void probes_pin(struct node *node, raft_id successor);
 
-/* The round trip from this member to the nearest majority; UINT32_MAX: not known. */
+/* Returns the round-trip time within which the member `id` reaches a majority of the voters, or
+ * UINT32_MAX if that is unknown. */
 uint32_t probes_majority_us(const struct node *node, raft_id id);
 
-/* These fill in the results of the last check. */
+/* These two functions copy the latest measurements of latencies and clocks into a status
+ * response. */
 void probes_status(const struct node *node, struct node_status *out);
 void probes_member(const struct node *node, struct node_member *member);
 

@@ -1,14 +1,15 @@
-/* latency.c - combines the members' measurements into those of a majority, and compares this node's
- * disk with them.
+/* latency.c - derives from the members' reports how fast a majority is, and compares this node's
+ * disk with that.
  *
- * A slow disk is not a fault by itself: all disks may be like it, or all may be saturated.  A disk
- * has stalled if a write hangs, or if a majority has finished that write without it and it has
- * taken over four times the majority's write time.
+ * A slow disk is not a fault by itself, because all disks may be equally slow or overloaded. A disk
+ * has *stalled* if a write takes HUNG_MS. It has also stalled if a majority has committed the write
+ * without this node, and the write has taken several times as long as on that majority.
  *
- * Heartbeats need no disk as long as the files are in memory.  Otherwise any read can hold up the
- * event loop for as long as the disk hiccups, and then it is too late to say so.  So a node that
- * has recently waited for pages, or whose state exceeds its memory, announces a pause, which the
- * others add to their timeouts.  It exceeds HICCUP_MS only after a long wait has been measured. */
+ * Heartbeats need no disk as long as the files are in the page cache. Otherwise any read can block
+ * the event loop during a *hiccup*, a short stall of the disk, and a blocked node cannot warn its
+ * peers. So a node that has recently waited for pages, or whose state is larger than memory,
+ * announces in advance a *pause* for which it may fall silent. The peers add that pause to their
+ * timeouts. */
 #include "latency.h"
 
 #include "../moving_average.h"
@@ -26,14 +27,26 @@
 #include <string.h>
 
 enum {
-    WRITE_MAX_MS = 5000, /* longer measurements stretch no timeout further */
+    /* Measured write times and round trips stretch the timeouts only up to these values. */
+    WRITE_MAX_MS = 5000,
     ROUND_TRIP_MAX_MS = 2000,
-    HUNG_MS = 2 * WRITE_MAX_MS, /* a write that takes this long is a stall on any machine */
-    STALL_TIMES = 4,            /* what a majority needs */
-    STALL_MIN_TIMEOUTS = 3,     /* election timeouts; a shorter hiccup costs less than a failover */
-    REQUEST_TIMES = 8,          /* commits: an election, the queue, and the request's own */
-    HICCUP_TIMES = 100,         /* the recent waits for pages: a hiccup is far longer than a read */
-    HICCUP_MS = 700,            /* the longest pause without a measured hiccup */
+    /* A log write that takes this long means a stalled disk, however slow the other members are. */
+    HUNG_MS = 2 * WRITE_MAX_MS,
+    /* A committed write that is pending for this many times a majority's write time means a stalled
+     * disk. */
+    STALL_TIMES = 4,
+    /* A disk counts as stalled only after this many election timeouts. Waiting for a shorter delay
+     * costs less than changing the leader. */
+    STALL_MIN_TIMEOUTS = 3,
+    /* A client request may take as long as this many commits. That allows for an election, for the
+     * writes queued before the request, and for its own commit. */
+    REQUEST_TIMES = 8,
+    /* A node warns its peers that it may fall silent for this many times its recent waits for the
+     * disk. A disk that stalls briefly takes far longer than an ordinary read. */
+    HICCUP_TIMES = 100,
+    /* That warning is capped at this time, unless a long wait was really measured. */
+    HICCUP_MS = 700,
+    /* The warning is at least this many times the longest recent wait, but at most PAUSE_MAX_MS. */
     PEAK_WAIT_TIMES = 4,
     PAUSE_MAX_MS = 2000,
 };
@@ -41,12 +54,14 @@ enum {
 #define UNKNOWN UINT64_MAX
 
 struct latency {
-    struct raft_latency majority; /* as the Raft core knows it */
-    uint64_t peak_write_ms;       /* of a majority, recently */
-    uint64_t peak_wait_us;        /* of one iteration for pages, recently */
-    uint64_t forgotten_us;        /* the part of the stores' waited_us that has decayed */
-    uint64_t decay_ms;            /* when these three fall next */
-    uint64_t waited_us;           /* latency_page_wait_us at the last run */
+    struct raft_latency majority; /* The latencies that were last passed to the Raft core. */
+    /* The longest time that a majority has recently needed for a log write. */
+    uint64_t peak_write_ms;
+    /* The longest time that one loop iteration has recently waited for the disk. */
+    uint64_t peak_wait_us;
+    uint64_t forgotten_us; /* The part of latency_page_wait_us that no longer counts as recent. */
+    uint64_t decay_ms;     /* The time at which decay() next lets these measurements fade. */
+    uint64_t waited_us;    /* The value of latency_page_wait_us in the previous iteration. */
 };
 
 void latency_start(struct node *node)
@@ -54,7 +69,8 @@ void latency_start(struct node *node)
     node->latency = memory_new(sizeof *node->latency);
 }
 
-/* What a majority stays within.  A member that does not answer counts as the slowest one. */
+/* Returns the time that a majority of the voters does not exceed, given each member's time in `ms`,
+ * but at most `limit_ms`. A member whose time is UNKNOWN counts like the slowest known member. */
 static uint32_t majority_ms(const struct node *node, uint64_t *ms, uint32_t n, uint32_t limit_ms)
 {
     uint64_t slowest = 0;
@@ -77,14 +93,17 @@ static uint64_t recent_waits_us(const struct node *node)
 uint32_t latency_pause_ms(const struct node *node)
 {
     uint64_t ms = min_u64(recent_waits_us(node) * HICCUP_TIMES / 1000, HICCUP_MS);
-    if (node->state->exceeds_memory) /* the next read may wait, whatever the last ones did */
+    /* With a state larger than memory, the next read may wait for the disk even if no recent read
+     * has. */
+    if (node->state->exceeds_memory)
         ms = HICCUP_MS;
     ms = max_u64(ms, PEAK_WAIT_TIMES * node->latency->peak_wait_us / 1000);
     return (uint32_t)min_u64(ms - ms % PAUSE_STEP_MS, PAUSE_MAX_MS);
 }
 
-/* A follower waits for the leader.  The leader waits for the followers, and gets no replies during
- * its own pause either. */
+/* Returns the time to add to this node's timeouts, because nodes have announced that they may block
+ * on their disks. A follower allows for the leader's pause. The leader allows for the longest pause
+ * of any member, including its own, during which it processes no replies. */
 static uint32_t awaited_pause_ms(const struct node *node)
 {
     bool leads = node->role == RAFT_LEADER;
@@ -114,7 +133,8 @@ static struct raft_latency measure(const struct node *node, uint64_t now_ms)
             writes[i] = trips[i] = UNKNOWN;
         }
     }
-    /* A near witness must not make a distant node look late. */
+    /* Count a witness as no closer than the most distant voter. A nearby witness would otherwise
+     * make the timeouts so short that a distant node with data always looks late. */
     for (uint32_t i = 0; i < members->n; i++) {
         if (!members->at[i].witness)
             continue;
@@ -129,7 +149,8 @@ static struct raft_latency measure(const struct node *node, uint64_t now_ms)
     };
 }
 
-/* What is recent halves in five seconds. */
+/* Once a second, reduces the remembered peaks and waits by an eighth. So they halve in five
+ * seconds. */
 static void decay(struct node *node, uint64_t now_ms)
 {
     struct latency *latency = node->latency;
@@ -146,12 +167,15 @@ static void update_peak(struct latency *latency, uint64_t write_ms)
     latency->peak_write_ms = max_u64(latency->peak_write_ms, min_u64(write_ms, WRITE_MAX_MS));
 }
 
-/* How long a write may take, if a majority needs `majority_ms`. */
+/* Returns how long a log write may take before the disk counts as stalled, if a majority needs
+ * `majority_ms` for a write. */
 static uint64_t tolerated_ms(const struct node *node, uint64_t majority_ms)
 {
     uint64_t ms = max_u64(STALL_MIN_TIMEOUTS * (uint64_t)node->config.election_max_ms,
                           STALL_TIMES * majority_ms);
-    return node->state->exceeds_memory ? ms + PAUSE_MAX_MS : ms; /* the writer waits for pages */
+    /* If the state is larger than memory, the writer thread may also have to read pages from
+     * disk. */
+    return node->state->exceeds_memory ? ms + PAUSE_MAX_MS : ms;
 }
 
 uint32_t latency_majority_write_ms(const struct node *node)
@@ -168,7 +192,9 @@ static void check_disk(struct node *node, uint64_t now_ms)
 {
     struct pending_write oldest = log_writer_oldest(node, now_ms);
     bool committed = oldest.last != 0 && oldest.last <= node->commit;
-    if (!committed) /* a majority needs at least this long, whatever its last reports say */
+    /* While the write is not committed, a majority is evidently at least this slow, even if its
+     * last reports say otherwise. */
+    if (!committed)
         update_peak(node->latency, oldest.age_ms);
     uint64_t limit_ms = tolerated_ms(node, node->latency->peak_write_ms);
     bool stalled = oldest.age_ms >= HUNG_MS || (committed && oldest.age_ms >= limit_ms);

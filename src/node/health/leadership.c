@@ -1,8 +1,10 @@
-/* leadership.c - ranks the successors, and starts leadership transfers.
+/* leadership.c - chooses the best successor, and starts leadership transfers.
  *
- * A leader that stays can still answer reads and keepalives, even if every disk hangs.  So it never
- * steps down in the hope that another member is elected: it names one that can be.  The exception
- * is a leader whose links are blocked, because no successor could catch up. */
+ * A leader that stays can still answer reads and keepalives, even if every disk hangs. So an
+ * unhealthy leader does not step down in the hope that another member is elected. It transfers the
+ * leadership to a member that can be elected, or else it stays. There are two exceptions: a leader
+ * with wrong data, and a leader whose links lose large messages, so that no successor could catch
+ * up. */
 
 #include "leadership.h"
 
@@ -25,16 +27,23 @@
 #include <inttypes.h>
 
 enum {
+    /* The pause between attempts to hand over doubles up to this many commit timeouts. */
     BACKOFF_MAX_TIMEOUTS = 32,
+    /* After this many commit timeouts without an attempt, the pause starts again at one timeout. */
     BACKOFF_RESET_TIMEOUTS = 2 * BACKOFF_MAX_TIMEOUTS,
-    DISTANCE_STEP_US = 10 * 1000, /* smaller differences between round trips are noise */
+    /* Round trips are rounded to this step when successors are compared, to ignore noise. */
+    DISTANCE_STEP_US = 10 * 1000,
 };
 
 static const struct {
     const char *name;
-    enum health worst_successor; /* of the successor */
-    bool needs_stable_health;    /* the successor may have it too, so its health must be stable */
-    bool is_optional; /* this leader still serves, so it risks no attempt that may fail */
+    enum health worst_successor; /* A successor must have this health or a better one. */
+    /* True if the successor may be about to have the same trouble, as with shared storage. Its
+     * health must then have been unchanged for an election timeout. */
+    bool needs_stable_health;
+    /* True if this leader still works well enough, so that a failed transfer would be worse than
+     * none. The successor must then report working links to a majority. */
+    bool is_optional;
 } REASONS[] = {
     [YIELD_REQUESTED] = { .name = "requested", .worst_successor = HEALTH_FULL },
     [YIELD_REMOVED] = { .name = "removed", .worst_successor = HEALTH_FULL },
@@ -54,20 +63,22 @@ static const struct {
                          .is_optional = true },
 };
 
+/* After an attempt at `since_ms`, the next attempt waits for this number of commit `timeouts`. */
 struct backoff {
     uint64_t since_ms;
     uint64_t timeouts;
 };
 
 struct leadership {
-    struct { /* the last attempt */
+    /* The last attempt to transfer the leadership: its target, its term, and when it times out. */
+    struct {
         raft_id to;
         raft_term term;
         uint64_t until_ms;
     } last;
     struct backoff backoff[sizeof REASONS / sizeof REASONS[0]];
     struct backoff step_down;
-    bool is_unfit; /* as the Raft core knows */
+    bool is_unfit; /* True if the Raft core was last told that this node must not lead. */
 };
 
 void leadership_start(struct node *node)
@@ -75,8 +86,11 @@ void leadership_start(struct node *node)
     node->leadership = memory_new(sizeof *node->leadership);
 }
 
-/* ---- the ranking */
+/* ---- choosing the successor */
 
+/* Whether the peer should lead instead of this node, because it has a higher --leader-priority.
+ * Unless this node has the priority 0, the peer's health must also have been unchanged for a
+ * while. */
 static bool is_preferred(const struct node *node, const struct peer *peer)
 {
     uint8_t own = node->config.leader_priority;
@@ -92,7 +106,8 @@ static bool has_preferred(const struct node *node)
     return false;
 }
 
-/* Judged by the links that the peer reports, which may differ from this node's. */
+/* Whether the peer `id` reaches a majority of members that can vote. This uses the links that the
+ * peer has reported, because they may differ from this node's links. */
 static bool reaches_majority(const struct node *node, raft_id id)
 {
     const struct measurements *links = &peers_find(node, id)->report.measured;
@@ -133,7 +148,7 @@ static bool is_eligible(const struct node *node, const struct yield *yield, raft
            peer->report.space.free_bytes >= yield->free_bytes;
 }
 
-/* Compared from the first element on; lower is better. */
+/* The criteria for a successor, most important first. For each of them, a lower value is better. */
 struct rank {
     uint64_t by[7];
 };
@@ -145,7 +160,8 @@ static struct rank rank_of(const struct node *node, const struct raft_progress *
     bool lacks_majority = !reaches_majority(node, member->id);
     uint64_t priority = peers_find(node, member->id)->report.priority;
     uint64_t distance = probes_majority_us(node, member->id) / DISTANCE_STEP_US;
-    /* Subtracting from the maximum puts the higher value first. */
+    /* For the priority, the log's length and the last contact, a higher value is better. So those
+     * are subtracted from the maximum. */
     return (struct rank){ { has_failed, health_of(node, member->id), lacks_majority,
                             UINT64_MAX - priority, distance, UINT64_MAX - member->match,
                             UINT64_MAX - member->last_contact } };
@@ -159,8 +175,9 @@ static bool is_better(struct rank a, struct rank b)
     return false;
 }
 
-/* A target with a hung disk falls silent, because it cannot store its new term.  Another attempt
- * that counted on its vote could silence the rest of this leader's majority. */
+/* Whether the member has not answered since a transfer failed in this term. A target whose disk
+ * hangs falls silent, because it cannot store its new term. Another attempt that counted on its
+ * vote could fail in the same way, and leave this leader without a majority. */
 static bool is_silent_since_failure(const struct node *node, const struct raft_progress *member)
 {
     const struct leadership *l = node->leadership;
@@ -196,14 +213,15 @@ bool leadership_has_successor(const struct node *node)
     return false;
 }
 
-/* ---- yielding */
+/* ---- handing over the leadership */
 
-/* Writes wait during each attempt, so attempts that follow each other become rarer. */
 static uint64_t timeouts_since(const struct node *node, const struct backoff *backoff)
 {
     return (node_now(node) - backoff->since_ms) / raft_commit_timeout(node->raft);
 }
 
+/* Doubles the pause before the next attempt. Client writes wait during each attempt, so attempts
+ * that keep failing must become rarer. */
 static void note_attempt(const struct node *node, struct backoff *backoff)
 {
     bool repeats = backoff->timeouts > 0 && timeouts_since(node, backoff) < BACKOFF_RESET_TIMEOUTS;
@@ -239,8 +257,10 @@ raft_id leadership_yield(struct node *node, struct yield yield)
     return to;
 }
 
-/* A node whose entries would reach no majority leaves one election to the others.  Then it
- * campaigns, because it may be the only one that a witness admits. */
+/* Whether this node should neither lead nor campaign, because blocked links keep its entries from
+ * reaching a majority. A leader steps down, but with growing pauses. A follower stays out of one
+ * election. After that it campaigns, because it may be the only candidate that a witness
+ * accepts. */
 static bool yields_for_links(struct node *node)
 {
     struct backoff *backoff = &node->leadership->step_down;
@@ -268,11 +288,15 @@ void leadership_run(struct node *node)
 {
     health_run(node);
     check_fitness(node);
-    if (node->modes.disk_stalled) /* etcd #13527 */
+    /* A leader with a stalled disk still sends heartbeats, so no follower would start an election.
+     * etcd had this bug (its issue 13527). */
+    if (node->modes.disk_stalled)
         leadership_yield(node, (struct yield){ .reason = YIELD_DISK });
-    else if (space_is_stalled(node)) /* it cannot even delete, so a full member does better */
+    /* This node cannot even apply deletes, so any member that can is a better leader. */
+    else if (space_is_stalled(node))
         leadership_yield(node, (struct yield){ .reason = YIELD_SPACE });
-    else if (node->modes.rewriting && flush_limit_work(node, 1) == 0) /* its write buffer is full */
+    /* A defragmentation forbids flushes, and the write buffer is full. */
+    else if (node->modes.rewriting && flush_limit_work(node, 1) == 0)
         leadership_yield(node, (struct yield){ .reason = YIELD_DEFRAGMENTING });
     else if (node->degraded & node->symptoms)
         leadership_yield(node, (struct yield){ .reason = YIELD_DEGRADED });

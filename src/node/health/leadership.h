@@ -1,4 +1,5 @@
-/* leadership.h - the one place where a leader yields (docs/internals/HEALTH.md). */
+/* leadership.h - decides when this node gives up its leadership, and to which member. To *yield* is
+ * to transfer the leadership to a better suited member (docs/internals/HEALTH.md). */
 #ifndef NODE_HEALTH_LEADERSHIP_H
 #define NODE_HEALTH_LEADERSHIP_H
 
@@ -7,6 +8,8 @@
 #include <holdfast/raft.h>
 #include <holdfast/wire.h>
 
+/* Why a leader wants to hand over. The reasons up to YIELD_STOPPING are routine, and the later ones
+ * are logged as warnings. */
 enum yield_reason {
     YIELD_REQUESTED,
     YIELD_REMOVED,
@@ -20,22 +23,26 @@ enum yield_reason {
 
 struct yield {
     enum yield_reason reason;
-    /* What else the successor must be or have; each may be 0. */
+    /* Unless this is 0, only this member may become the successor. */
     raft_id id;
+    /* Unless this is NULL, the successor must be a voter in this configuration. */
     const struct configuration *voter_in;
+    /* The successor must have at least this much free space. */
     uint64_t free_bytes;
 };
 
 void leadership_start(struct node *node);
-/* Yields if this node's own health demands it.  Keeps it from campaigning while it cannot lead. */
+/* Hands over the leadership if this node is unhealthy, or if a healthy member has a higher
+ * priority. Also keeps the node from campaigning while it is unfit to lead. */
 void leadership_run(struct node *node);
 
-/* Transfers the leadership to the best member that would do better.  Returns the target of the
- * transfer in progress, which may be an earlier one.  0: there is no such member, or the last
- * attempt was too recent. */
+/* Starts to transfer the leadership to the best member that meets the conditions in `yield`.
+ * Returns that member, or the target of a transfer that is already running. Returns 0 if this node
+ * does not lead, if no member qualifies, or if the last attempt for this reason was too recent. */
 raft_id leadership_yield(struct node *node, struct yield yield);
 
-/* A stopping leader has a member to wait for. */
+/* Whether some voter is healthy enough to take over from this leader. If so, a leader that is
+ * shutting down waits for the transfer. */
 bool leadership_has_successor(const struct node *node);
 
 #endif

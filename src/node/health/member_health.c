@@ -1,7 +1,8 @@
-/* member_health.c - combines a member's report with its progress in the Raft core.
+/* member_health.c - combines the health that a member reports with its progress in the Raft core.
  *
- * Lag is measured in rounds, as in thesis 4.2.1.  A round ends when the member has stored all that
- * the leader's log held at its start.  A member keeps up if a round takes less than a timeout. */
+ * Lag is measured in rounds, as in section 4.2.1 of the Raft thesis. A round ends when the member
+ * has stored all entries that the leader had at the start of the round. The member *keeps up* if a
+ * round takes less than a commit timeout. */
 #include "member_health.h"
 
 #include "../modes.h"
@@ -39,6 +40,8 @@ static bool is_recent(const struct node *node, const struct peer *peer, uint64_t
     return contact_ms > node_ms_ago(node, timeout_ms);
 }
 
+/* Returns the last index that the peer should have. A witness is sent no entries, and only has to
+ * know of the last no-op or configuration that the leader has appended. */
 static raft_index newest_for(const struct node *node, const struct peer *peer)
 {
     return peer->witness ? raft_last_noop(node->raft) : raft_last_index(node->raft);
@@ -55,7 +58,8 @@ enum health health_of(const struct node *node, raft_id id)
     enum health reported = peer->report.health;
     if (node->role != RAFT_LEADER)
         return node_now(node) < peer->report_valid_until_ms ? reported : HEALTH_DOWN;
-    /* Such a member may be unable to answer heartbeats. */
+    /* A member with a hung disk or a damaged state may not answer heartbeats. As long as its
+     * reports arrive, use the reported cause instead of HEALTH_DOWN. */
     if (reported >= HEALTH_HUNG && node_now(node) < peer->report_valid_until_ms)
         return reported;
     if (!is_recent(node, peer, progress.last_contact))
@@ -115,7 +119,9 @@ static void update_record(struct node *node, struct peer *peer, uint64_t now_ms)
     if (verdict != record->verdict)
         record->verdict_ms = now_ms;
     record->verdict = verdict;
-    record->check_ms = now_ms + node->config.heartbeat_ms / 2; /* each heartbeat wakes the node */
+    /* The leader wakes for each heartbeat. With half of that interval, the check is due every
+     * time. */
+    record->check_ms = now_ms + node->config.heartbeat_ms / 2;
 }
 
 void health_run(struct node *node)

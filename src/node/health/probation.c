@@ -1,10 +1,10 @@
 /* probation.c - remembers the faults that show only when a client writes.
  *
  * A slow disk looks healthy while it is idle, and so does a disk that has space only for small
- * writes.  A preferred node would take over, yield at the next write, and take over again.  So a
- * slow disk must complete several quick writes in a row first.  If the clients make none, the node
- * makes test writes.  The network and the clock need no probation: they are measured all the time.
- */
+ * writes. A node with a high --leader-priority would take over, hand over at the next write, and
+ * take over again. So a slow disk must first complete several quick writes in a row. If clients
+ * make no writes, the node makes test writes. The network and the clock need no such proof, because
+ * they are measured all the time. */
 #include "probation.h"
 
 #include "../modes.h"
@@ -20,9 +20,12 @@
 #include <holdfast/wire.h>
 
 struct probation {
-    uint32_t writes_due; /* quick ones in a row; 0: the disk is trusted */
-    uint64_t test_ms;    /* when the next test write may begin */
-    uint64_t free_bytes; /* that the node must have; 0: it has had them since */
+    /* How many more quick writes in a row the disk must complete. 0 means that the disk is
+     * trusted. */
+    uint32_t writes_due;
+    uint64_t test_ms; /* The earliest time of the next test write. */
+    /* The free space that the node must reach before it takes over again, or 0. */
+    uint64_t free_bytes;
 };
 
 void probation_start(struct node *node)
@@ -42,7 +45,8 @@ static bool is_symptom(const struct node *node, uint64_t write_ms)
                              1000 * (int64_t)latency_majority_write_ms(node));
 }
 
-/* A single symptom starts no probation, since every disk has such hiccups. */
+/* Only a write that nearly counts as a stall makes a trusted disk suspect, because every disk has
+ * an occasional slow write. Once the disk is suspect, any slow write restarts the count. */
 void probation_on_write(struct node *node)
 {
     struct probation *p = node->probation;

@@ -1,16 +1,19 @@
-/* repair.c - the progress of a repair, and what it needs outside the state.
+/* repair.c - tracks the repair of a damaged state, and keeps what a repair needs outside the state.
  *
- * After log compaction only the state knows the members.  Falling back to the first configuration
- * could elect a second leader, so a stateless node has no configuration at all.  It only has
- * addresses to ask for a snapshot (snapshot_fetch.c), from rows of the log's `meta`:
+ * After log compaction, only the state knows the members. A node without a state must not fall back
+ * to the cluster's initial configuration, because it could then elect a second leader. So it has no
+ * configuration at all, only addresses at which to ask for a snapshot (snapshot_fetch.c). They are
+ * in the `meta` table of the log:
  *
- *   peer.0, peer.1, ...   id and raft address of another member; an empty row ends the list
- *   auth                  "enabled" if the state demands credentials, which /status still does
- *   repairs               "2", or "2 and one in progress".  A state that was discarded for lack of
- *                         space is fetched in the same way, but is not counted
+ *    peer.0, peer.1, ...   the id and raft address of another member; an empty row ends the list
+ *    auth                  "enabled" if /status must demand credentials, even without a state
+ *    repairs               the number of repairs, such as "2" or "2 and one in progress"
  *
- * The new state may be older than the damaged one, and may lack a revocation that clients have
- * seen.  So the repair stays in progress, across restarts, until the node has caught up. */
+ * A state that was discarded for lack of space is fetched in the same way, but is not counted.
+ *
+ * The new state may be older than the damaged one. It could, for example, accept a token that
+ * clients know to be revoked. So the repair stays in progress, across restarts, until the node has
+ * caught up. */
 #include "repair.h"
 
 #include "../membership/configs.h"
@@ -37,10 +40,12 @@ static const char ENABLED[] = "enabled";
 
 struct repair {
     bool in_progress;
+    /* True if the old state was not damaged, but was discarded to make space for the snapshot. */
     bool is_replacement;
-    bool ending; /* the row that says so is being written */
+    bool ending; /* True once the write that records the end of the repair has begun. */
     uint64_t completed, completed_at_start;
-    uint64_t saved_peers; /* the sum of peer_hash over the rows */
+    /* The sum of peer_hash over the stored peers, which shows when they must be stored again. */
+    uint64_t saved_peers;
     bool saved_auth;
 };
 
@@ -49,7 +54,7 @@ static bool get_row(const struct node *node, const char *key, char text[META_TEX
     return node->log->ops->meta_get(node->log, key, text) == OK && text[0] != '\0';
 }
 
-/* ---- the peers' addresses */
+/* ---- storing and loading the peers' addresses */
 
 static uint64_t peer_hash(raft_id id, const char *raft_addr)
 {
@@ -72,7 +77,8 @@ static void add_member(struct node *node, raft_id id, const char *raft_addr)
     peer->member = true;
 }
 
-/* Returns their number.  Only a stateless node uses them. */
+/* Reads the stored addresses of the other members, and returns their number. Only a stateless node
+ * adds them to its table of peers; other nodes take the members from their configuration. */
 static uint32_t load_peers(struct node *node)
 {
     char key[META_KEY_MAX], text[META_TEXT_MAX], *rest;
@@ -136,7 +142,7 @@ void repair_tick(struct node *node)
     repair->saved_auth = node->auth_enabled;
 }
 
-/* ---- progress */
+/* ---- the beginning and the end of a repair */
 
 enum err repair_boot(struct node *node, char *message)
 {
@@ -151,7 +157,8 @@ enum err repair_boot(struct node *node, char *message)
         repair->is_replacement = strcmp(suffix, REPLACING) == 0;
     }
     repair->saved_auth = get_row(node, AUTH_ROW, text) && strcmp(text, ENABLED) == 0;
-    /* After `holdfast recover` the log knows better than the rows. */
+    /* After `holdfast recover`, the stored peers may be those of the old cluster. So the node is
+     * also alone if its log says that it is the only member. */
     bool alone = load_peers(node) == 0 ||
                  (configs_current(node)->members.n == 1 && configs_is_sole_voter(node));
     if (!node->modes.stateless || !alone)
@@ -177,7 +184,7 @@ void repair_start(struct node *node)
     node->auth_enabled = node->repair->saved_auth;
     node->repair->in_progress = true;
     node->repair->is_replacement = node->state->discarded;
-    /* The log writes in order, so this is durable before any installation. */
+    /* The log's writes finish in order, so this row is durable before any snapshot is installed. */
     save_progress(node, node->repair->completed, node->state->discarded ? REPLACING : IN_PROGRESS);
     log_warn("repairing the state from another member; until then this node serves no clients",
              "peers=%u log_first_index=%" PRIu64, node->n_peers, raft_first_index(node->raft));
@@ -207,7 +214,9 @@ void repair_run(struct node *node)
 void repair_saved(struct node *node, const struct log_job *job)
 {
     const char *text = log_writer_saved_row(job, REPAIRS_ROW);
-    if (text == NULL || text[strspn(text, "0123456789")] != '\0') /* a suffix: it is in progress */
+    /* Only a plain number records the end of a repair. Text after the number means "in
+     * progress". */
+    if (text == NULL || text[strspn(text, "0123456789")] != '\0')
         return;
     node->repair->in_progress = false;
     if (node->repair->is_replacement) {

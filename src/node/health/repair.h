@@ -1,10 +1,11 @@
-/* repair.h - a node whose state is damaged replaces it by another member's snapshot.
+/* repair.h - lets a node whose state file is damaged replace it by another member's snapshot.
  *
- *   step           ends when                        Raft                 clients
- *   stateless      a snapshot is installed          as if it were down   refused
- *   catching up    a quorum's index is applied      as usual             refused
+ * The node keeps its identity, term, vote and log. It refuses clients during both phases of a
+ * repair:
  *
- * The node keeps its identity, term, vote and log. */
+ *    phase         in Raft, the node     the phase ends when the node has
+ *    stateless     acts as if down       installed a snapshot
+ *    catching up   acts as usual         applied a commit index that a quorum has confirmed */
 #ifndef NODE_HEALTH_REPAIR_H
 #define NODE_HEALTH_REPAIR_H
 
@@ -14,14 +15,21 @@
 #include <holdfast/node.h>
 #include <holdfast/storage.h>
 
-/* After configs_boot.  ERR_CORRUPT: the node is stateless and knows no other member. */
+/* Loads the progress of an earlier repair, and the peers that a stateless node can ask for a
+ * snapshot. Call after configs_boot. Returns ERR_CORRUPT, with an explanation in `message`, if the
+ * state is damaged and no other member is known. */
 MUST_CHECK enum err repair_boot(struct node *node, char *message);
-void repair_start(struct node *node); /* after the other modules */
-/* Keeps in the log what a repair would need. */
+/* Begins a repair if the state is damaged. Call after apply_start. */
+void repair_start(struct node *node);
+/* Stores with the log what a later repair would need from the state: the members' addresses, and
+ * whether auth is enabled. Writes only when those have changed. */
 void repair_tick(struct node *node);
+/* Ends the repair once the node has caught up. */
 void repair_run(struct node *node);
 uint64_t repair_deadline(const struct node *node);
-void repair_saved(struct node *node, const struct log_job *job); /* any finished write of the log */
+/* Call with every finished write of the log. Ignores those that did not record the end of a
+ * repair. */
+void repair_saved(struct node *node, const struct log_job *job);
 bool repair_is_in_progress(const struct node *node);
 void repair_status(const struct node *node, struct node_status *out);
 

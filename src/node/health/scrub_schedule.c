@@ -1,6 +1,7 @@
-/* scrub_schedule.c - decides when the state is scrubbed.  The first scrub comes soon after the
- * start, so that a node that restarts every day is scrubbed too, and at a random time, so that the
- * members take turns. */
+/* scrub_schedule.c - decides when the whole state is read and checked for damage (a scrub).
+ *
+ * The first scrub comes soon after the start, so that a node that restarts every day is scrubbed
+ * too. Its time is random, so that the members do not all scrub at once. */
 #include "scrub_schedule.h"
 
 #include "../modes.h"
@@ -14,15 +15,22 @@
 #include <inttypes.h>
 
 enum {
-    FIRST_AFTER_MS = 10 * 60 * 1000, /* up to twice as long */
-    RETRY_MS = 60 * 1000,            /* after a snapshot or writes cancelled it */
+    /* The first scrub begins between one and two times this long after the start. */
+    FIRST_AFTER_MS = 10 * 60 * 1000,
+    /* A scrub that was cancelled, for a snapshot or for writes that need space, is retried after
+     * this time. */
+    RETRY_MS = 60 * 1000,
 };
 
 struct scrub {
     struct snapshot_job job, end_job;
     bool running, ending;
-    uint64_t since_ms;    /* the start of the node, or the start or end of the last attempt */
-    uint64_t wait_max_ms; /* from then, if the interval is longer */
+    /* The time at which the last scrub began or ended, or at first the time at which the node
+     * started. */
+    uint64_t since_ms;
+    /* The next scrub begins at most this long after `since_ms`, even if the configured interval is
+     * longer. */
+    uint64_t wait_max_ms;
     uint64_t ended_wall_ms;
 };
 

@@ -1,8 +1,8 @@
 /* serving.c - the one list of reasons why a node cannot serve clients.
  *
- * To add a reason, write its predicate and add a row to RULES.  The probes, the metrics, the report
- * to systemd and the gates for requests then follow it.  The predicates run for every request, so
- * they must be cheap. */
+ * To add a reason, write its predicate and add a row to RULES. The health endpoints, the metrics,
+ * the report to systemd and the refusal of requests all follow that table. The predicates run for
+ * every request, so they must be cheap. */
 #include "serving.h"
 
 #include "../modes.h"
@@ -13,7 +13,8 @@
 #include <holdfast/raft.h>
 
 enum {
-    /* The default of --timeout.  A node that is further behind would let such a read time out. */
+    /* A node that is further behind the leader than this is not ready. The value is the default of
+     * the client's --timeout, so a linearizable read on such a node would time out. */
     LAG_MAX_MS = 5000,
     /* A follower learns how current its state is from an exchange with the leader that takes up to
      * this many heartbeats.  Each of them arrives within the network timeout. */
@@ -61,10 +62,10 @@ static bool has_blocked_link(const struct node *node)
                                  blocked_from_majority(node, node->leader));
 }
 
-/* A linearizable read needs a leader that a majority confirms, an answer from that leader, and the
- * entries that it has committed.  `fresh_ms` advances only while all three work.  So this predicate
- * also detects the faults that have no row of their own, such as a link that works in one
- * direction, or a state that is applied too slowly. */
+/* Whether the node has not been able to confirm for too long that its state is current. That
+ * confirmation (node->fresh_ms) needs what a linearizable read needs: a leader with a majority, an
+ * answer from that leader, and the committed entries. So this check also detects faults that have
+ * no rule of their own, such as a link that works in only one direction. */
 static bool is_lagging(const struct node *node)
 {
     if (node_is_witness(node) || has_no_leader(node) || node_is_behind(node))
@@ -77,7 +78,8 @@ static bool is_lagging(const struct node *node)
 static const struct serving_rule {
     bool (*applies)(const struct node *node);
     struct obstacle obstacle;
-    unsigned closes; /* bits of enum gate; the requests there end with obstacle.refusal */
+    /* A mask of enum gate: the checks at which requests are refused, with obstacle.refusal. */
+    unsigned closes;
 } RULES[] = {
     { .applies = node_is_witness,
       .obstacle = { "witness", "witness without data", "this node is a witness, and has no data",
@@ -144,9 +146,10 @@ static const struct serving_rule {
 enum { N_RULES = sizeof RULES / sizeof RULES[0] };
 _Static_assert((int)N_RULES <= (int)OBSTACLES_MAX, "all obstacles may apply at once");
 
+/* The pragmas in these two functions let the compiler replace the table by direct calls. */
 enum err serving_refusal(const struct node *node, enum gate gate)
 {
-#pragma GCC unroll 16 /* into direct calls */
+#pragma GCC unroll 16
     for (const struct serving_rule *rule = RULES; rule != RULES + N_RULES; rule++)
         if ((rule->closes & gate) != 0 && rule->applies(node))
             return rule->obstacle.refusal;

@@ -1,5 +1,11 @@
-/* apply_log.c - applies committed entries to the state machine and schedules its flushes.  The work
- * of one iteration is bounded, so that peers and clients are served in between. */
+/* apply_log.c - applies committed entries to the state machine, and decides when to flush the
+ * changes from memory to the state's file.
+ *
+ * Each iteration applies only a limited amount, possibly part of one entry, so that peers and
+ * clients are served in between. A flush is never needed for durability, because the log has the
+ * entries. So flushes are delayed, to save disk writes, until --flush-interval has passed, the
+ * node is idle, memory or disk space runs short, or a restart would have too much to apply
+ * again. */
 #include "apply_log.h"
 
 #include "../health/space.h"
@@ -16,33 +22,45 @@
 #include <inttypes.h>
 
 enum {
-    IDLE_FLUSH_PART = 10, /* nothing applied for a tenth of the flush interval, */
-    IDLE_FLUSH_MS = 500,  /* or for this long: flush what there is */
-    /* A flush rewrites some ten pages, however little has changed.  To spare the disk, small
-     * flushes are limited to one per flush interval, with a burst of a few. */
+    /* A node flushes early when it has applied nothing for 1/IDLE_FLUSH_PART of the flush interval,
+     * or for IDLE_FLUSH_MS if that is shorter. */
+    IDLE_FLUSH_PART = 10,
+    IDLE_FLUSH_MS = 500,
+    /* A flush rewrites about ten pages, however little has changed. To spare the disk, early
+     * flushes of less than SMALL_FLUSH_BYTES are limited to one per flush interval on average, and
+     * to SMALL_FLUSH_BURST in a row. */
     SMALL_FLUSH_BYTES = 64 * 1024,
     SMALL_FLUSH_BURST = 4,
-    /* After a crash, the entries since the last flush are applied again: about a second of work. */
+    /* After a crash, all entries since the last flush are applied again. These limits force a flush
+     * before that would take more than about a second. */
     REPLAY_ENTRIES_MAX = 300 * 1000,
     REPLAY_BYTES_MAX = 256 * 1024 * 1024,
-    PREFETCH_ENTRIES_MAX = 1024, /* ahead of the applied one */
-    PREFETCH_PAGES_MAX = 256,    /* on their way; clients' reads queue behind them */
+    /* Pages are read in advance for at most this many entries after the applied one. */
+    PREFETCH_ENTRIES_MAX = 1024,
+    /* At most this many page reads are pending, because the reads of clients queue behind them. */
+    PREFETCH_PAGES_MAX = 256,
 };
 
 struct applying {
     apply_fn *fn;
-    bool is_behind;        /* the last iteration ran out of work */
-    uint64_t applied_ms;   /* when something was last applied */
-    uint64_t unsaved_ms;   /* since when applied state waits for the state store */
-    uint64_t refilled_ms;  /* when a full burst of small flushes is allowed again */
-    struct state_job *job; /* sealed, waits for the log to be durable up to job_applied */
+    bool is_behind;      /* True if the last iteration used up its time for applying. */
+    uint64_t applied_ms; /* The time at which an entry was last applied. */
+    /* The time since which the write buffer has held changes that no flush has begun to write. */
+    uint64_t unsaved_ms;
+    /* The time at which a full burst of SMALL_FLUSH_BURST small flushes is allowed again. */
+    uint64_t refilled_ms;
+    /* The flush in progress, or NULL. It contains the entries up to `job_applied`. It is passed to
+     * the writer thread (`submitted`) only when the local log has those entries on disk. */
+    struct state_job *job;
     raft_index job_applied;
     bool submitted;
     uint64_t submitted_us;
-    raft_index prefetched; /* the last entry whose keys were looked up ahead */
-    uint64_t replay_bytes; /* of entries applied since the last job was sealed */
+    raft_index prefetched; /* The last entry whose pages were requested in advance. */
+    /* The size of the entries that were applied since the last flush began. */
+    uint64_t replay_bytes;
 };
 
+/* Copies the state's auth setting to an atomic variable, which the HTTP threads read. */
 static void publish_auth(struct node *node)
 {
     bool enabled = statemachine_auth_enabled(node->sm);
@@ -62,6 +80,8 @@ void apply_start(struct node *node)
         (struct applying){ .unsaved_ms = node_now(node), .applied_ms = node_now(node) };
 }
 
+/* Applies as much of one entry as time, disk space and memory allow. Returns true if the entry is
+ * finished, so that the next one may follow. */
 static bool apply_one(void *arg, raft_index index, struct slice bytes)
 {
     struct node *node = arg;
@@ -80,7 +100,9 @@ static bool apply_one(void *arg, raft_index index, struct slice bytes)
     enum err err = statemachine_apply_part(node->sm, &record, &work, &result, &done);
     uint64_t spent = granted - work;
     node->work = log_writer_should_yield(node, index) ? 0 : node->work - spent;
-    if (err == ERR_FOREIGN) /* it was checked before it was stored, and the next start checks it */
+    /* ERR_FOREIGN means that this program does not know the entry. Entries are checked for that
+     * before they are stored and at each start, so the log must be damaged. */
+    if (err == ERR_FOREIGN)
         panic(EXIT_STATUS_CORRUPT,
               "log entry %" PRIu64 " has %s; stopping and leaving the data untouched", index,
               record_unknown_part(&record));
@@ -148,7 +170,7 @@ void apply_prefetch(struct node *node)
         log_writer_read(node, next, prefetch_one, node);
 }
 
-/* ---- flushing */
+/* ---- flushing the write buffer to the state's file */
 
 static bool is_flush_demanded(const struct node *node)
 {
@@ -163,7 +185,8 @@ static bool is_flush_small(const struct node *node)
     return open.bytes < SMALL_FLUSH_BYTES;
 }
 
-/* When the node has been idle for long enough to flush early. */
+/* Returns the time at which the node will have been idle for long enough to flush early. A node
+ * that is deleting old versions of keys (sweeping) is not idle. */
 static uint64_t idle_deadline(const struct node *node)
 {
     const struct applying *applying = node->applying;
@@ -187,10 +210,12 @@ static bool is_replay_too_long(const struct node *node)
 uint64_t apply_deadline(const struct node *node)
 {
     const struct applying *applying = node->applying;
+    /* A flush that is in progress, or waits for the log, needs no timer: the writer threads wake
+     * the node when they finish. */
     if (applying->job != NULL || !modes_can_flush(node) || !statemachine_unsaved(node->sm))
-        return UINT64_MAX; /* nothing to flush, or it waits for the log's writer, which wakes the
-                              node */
-    /* Without the first flush a node that joined does not know its cluster after a restart. */
+        return UINT64_MAX;
+    /* The first flush is urgent: until then, a node that has joined would not know its cluster
+     * after a restart. */
     bool is_first = statemachine_durable(node->sm) == 0;
     if (is_first || node->modes.stopping || flush_is_due(node) || statemachine_urgent(node->sm) ||
         is_flush_demanded(node) || space_wants_flush(node) || is_replay_too_long(node))
@@ -198,8 +223,9 @@ uint64_t apply_deadline(const struct node *node)
     return min_u64(idle_deadline(node), applying->unsaved_ms + node->config.flush_ms);
 }
 
-/* The state never gets ahead of the local log: a leader may apply what is durable on a majority
- * without it, and must not find its state newer than its log after a crash. */
+/* The state's file must never get ahead of the local log. A leader may apply an entry that a
+ * majority has stored before its own disk has. If that entry were flushed first, a crash would
+ * leave a state that is newer than the log. So a flush waits for node->durable. */
 void apply_flush(struct node *node)
 {
     struct applying *applying = node->applying;
@@ -207,7 +233,8 @@ void apply_flush(struct node *node)
         if (is_flush_small(node) && node_now(node) >= idle_deadline(node))
             applying->refilled_ms =
                 max_u64(applying->refilled_ms, node_now(node)) + node->config.flush_ms;
-        /* Set before each batch, because a snapshot brings the value of its sender. */
+        /* Record this node's security settings with every flush, because an installed snapshot
+         * brings the settings of its sender. */
         statemachine_set_protections(node->sm, node->config.protections);
         applying->job = statemachine_seal(node->sm, &applying->job_applied);
         applying->replay_bytes = 0;
@@ -227,10 +254,11 @@ void apply_flushed(struct node *node, struct state_job *job)
     statemachine_flushed(node->sm, job);
     applying->job = NULL;
     applying->submitted = false;
-    applying->unsaved_ms = node_now(node); /* what was applied meanwhile */
+    /* Changes that were applied during this flush start to age now. */
+    applying->unsaved_ms = node_now(node);
     node->stats.flushes++;
     histogram_add(&node->stats.flush_us, node_now_us(node) - applying->submitted_us);
-    node_wake(node); /* writes that waited for space in the write buffer */
+    node_wake(node); /* Writes may have been waiting for space in the write buffer. */
 }
 
 bool apply_is_flushing(const struct node *node)

@@ -1,5 +1,8 @@
-/* apply_log.h - applies committed entries and flushes the resulting state (docs/internals/MVCC.md,
- * "The write buffer"). */
+/* apply_log.h - applies committed entries, and flushes the resulting changes to disk.
+ *
+ * Applying an entry changes only the *write buffer*, which is in memory. A *flush* later writes
+ * many such changes to the state's file in one transaction (docs/internals/MVCC.md, "The write
+ * buffer"). */
 #ifndef NODE_REPLICATION_APPLY_LOG_H
 #define NODE_REPLICATION_APPLY_LOG_H
 
@@ -11,28 +14,35 @@
 #include <holdfast/storage.h>
 #include <holdfast/wire.h>
 
-void apply_start(struct node *node); /* also when the state was replaced */
-/* Applies some committed entries and calls `fn` for each.  True if reads now see more. */
+/* Call at startup, and again when a snapshot has replaced the state. */
+void apply_start(struct node *node);
+/* Called after each entry has been applied. The arguments are valid only during the call. */
 typedef void apply_fn(struct node *node, const struct record *record,
                       const struct command_result *result);
+/* Applies committed entries until this iteration's processor time (node->work) is used up, and
+ * calls `fn` for each. Returns true if reads now see a newer state. */
 bool apply_run(struct node *node, apply_fn *fn);
-/* Requests the pages that the next entries need, if the state exceeds memory. */
+/* If the state is larger than memory, starts to read the pages that the next entries will need, so
+ * that applying those entries does not wait for the disk. */
 void apply_prefetch(struct node *node);
 
-void apply_flush(struct node *node); /* if it is time */
+void apply_flush(struct node *node); /* Starts a flush of the write buffer if one is due. */
+/* Call when the state's writer thread has finished the flush `job`. */
 void apply_flushed(struct node *node, struct state_job *job);
 bool apply_is_flushing(const struct node *node);
+/* Returns the time at which the next flush is due, or UINT64_MAX if none can begin. */
 uint64_t apply_deadline(const struct node *node);
 
-/* The state store has the entries up to `index`, and no version that a compaction at `revision` has
- * made unreadable. */
+/* Whether the state's file contains all entries up to `index`, and is rid of the old versions of
+ * keys that a compaction at `revision` has dropped. */
 static inline bool node_has_flushed(const struct node *node, raft_index index, uint64_t revision)
 {
     return statemachine_durable(node->sm) >= index &&
            statemachine_durable_swept(node->sm) >= revision;
 }
 
-/* Makes that true as soon as possible.  Reads from before `revision` cannot hold the sweep back. */
+/* Asks for node_has_flushed to become true for these arguments as soon as possible. The old
+ * versions are then deleted even if a client is still reading a revision before `revision`. */
 static inline void node_demand_flush(struct node *node, raft_index index, uint64_t revision)
 {
     node->demanded_index = max_u64(node->demanded_index, index);

@@ -1,4 +1,9 @@
-/* flush_policy.c - lets changes gather for as long as that saves writes and fits into memory. */
+/* flush_policy.c - estimates the memory that the write buffer and its flush need, and compares it
+ * with --write-buffer.
+ *
+ * Collecting changes for longer saves disk writes, because a page that changes many times is
+ * written once. So a flush is due only when memory runs short, or when waiting would save nothing
+ * more. */
 #include "flush_policy.h"
 
 #include "../health/space.h"
@@ -8,10 +13,14 @@
 
 enum {
     APPENDED_FLUSH_BYTES = 4 * 1024 * 1024,
-    WORK_FLUSH_BYTES = 4 * WORK_BUFFER_BYTES, /* what a unit of work may add to a flush */
+    /* The memory that one unit of work (node->work) may add to a flush: its bytes in the write
+     * buffer, and the LMDB pages for those bytes. */
+    WORK_FLUSH_BYTES = 4 * WORK_BUFFER_BYTES,
 };
 
-/* Limits. */
+/* Limits for the open part of the write buffer, which takes new changes, in eighths of
+ * --write-buffer. Deleting old versions during a flush stops at the first limit. A flush is due at
+ * the second. Applying entries stops at the third. */
 enum { SWEEP_DURING_FLUSH_EIGHTHS = 3, FLUSH_DUE_EIGHTHS = 5, OPEN_PART_MAX_EIGHTHS = 6 };
 
 static uint64_t eighths_of_budget(const struct node *node, unsigned eighths)
@@ -24,7 +33,8 @@ static uint64_t rewritten_bytes(const struct node *node, const struct buffer_usa
     return buffer_rewritten_bytes(buffer, &space_last_sample(node)->state);
 }
 
-/* The buffer, and the pages that LMDB holds during its flush, or has to read to free them. */
+/* Estimates the memory that flushing this part of the write buffer takes: the part itself, the
+ * pages that LMDB writes, and the pages that LMDB must read in order to free them. */
 static uint64_t memory_bytes(const struct node *node, const struct buffer_usage *buffer)
 {
     uint64_t new_pages_bytes = max_u64(buffer->bytes, buffer->charge);
@@ -32,7 +42,8 @@ static uint64_t memory_bytes(const struct node *node, const struct buffer_usage 
     return buffer->bytes + new_pages_bytes + rewritten_bytes(node, buffer) + read_to_free_bytes;
 }
 
-/* The open part, with its pages, may take 3/4.  The rest is for writes during its flush. */
+/* The open part may not use all of --write-buffer. When it is flushed, the remaining quarter takes
+ * the changes that are applied during that flush. */
 uint64_t flush_limit_work(const struct node *node, uint64_t work)
 {
     struct buffer_usage open, sealed;
@@ -45,8 +56,9 @@ uint64_t flush_limit_work(const struct node *node, uint64_t work)
     return left == 0 ? 0 : min_u64(work, 1 + left / WORK_FLUSH_BYTES);
 }
 
-/* A sweep can fill the buffer at once, and writes would then wait for one flush after the other.
- * So it stops where a flush is due, and during a flush at half of the limit for writes. */
+/* Deleting old versions (a sweep) could fill the write buffer at once, and the writes of clients
+ * would then wait for one flush after another. So a sweep stops at the size at which a flush is
+ * due. During a flush, it stops at half of the size that writes may reach. */
 uint64_t flush_limit_sweep(const struct node *node, uint64_t work)
 {
     struct buffer_usage open, sealed;
@@ -59,13 +71,14 @@ uint64_t flush_limit_sweep(const struct node *node, uint64_t work)
     return left == 0 ? 0 : flush_limit_work(node, min_u64(work, 1 + rows * WORK_ROW_MIN));
 }
 
-/* Delaying a flush saves writes only for rewritten pages, which may change again.  Once most pages
- * are appended, a delay only makes the flush longer. */
+/* Delaying a flush saves disk writes only for existing pages, which may change again. Pages that
+ * are appended to the history are written once in any case. So once those are the larger part, a
+ * delay would only make the flush longer. */
 bool flush_is_due(const struct node *node)
 {
     struct buffer_usage open, sealed;
     statemachine_buffer_usage(node->sm, &open, &sealed);
-    /* Differs between nodes, so that a majority is rarely flushing concurrently. */
+    /* The threshold differs between nodes, so that a majority rarely flushes at the same time. */
     uint64_t jitter = node->config.identity.id % APPENDED_FLUSH_BYTES;
     uint64_t appended_limit = jitter + max_u64(APPENDED_FLUSH_BYTES, rewritten_bytes(node, &open));
     return memory_bytes(node, &open) >= eighths_of_budget(node, FLUSH_DUE_EIGHTHS) ||

@@ -1,15 +1,22 @@
-/* flush_policy.h - how large the write buffer may become.  --write-buffer covers both of its parts,
- * and the pages of the flush. */
+/* flush_policy.h - keeps applied changes that are not flushed yet within the memory that
+ * --write-buffer allows.
+ *
+ * The write buffer has an *open* part, which takes new changes, and a *sealed* part, which a flush
+ * is writing to the state's file. The limit covers both parts, and the pages that LMDB holds in
+ * memory during the flush. */
 #ifndef NODE_REPLICATION_FLUSH_POLICY_H
 #define NODE_REPLICATION_FLUSH_POLICY_H
 
 #include "../node_private.h"
 
-/* How much of this work fits into memory; 0: wait for a flush. */
+/* Returns how much of `work` may be spent on applying entries before the write buffer is full.
+ * `work` is processor time, in the units of node->work. 0 means that the caller must wait for a
+ * flush. */
 uint64_t flush_limit_work(const struct node *node, uint64_t work);
-/* The same, but keeps part of the write buffer free for writes. */
+/* Returns how much of `work` (processor time, in the units of node->work) may be spent on deleting
+ * old versions of keys. Part of the write buffer stays free for the writes of clients. */
 uint64_t flush_limit_sweep(const struct node *node, uint64_t work);
-/* Whether to flush now, because a later flush would need too much memory or time. */
+/* Whether to flush now, because a later flush would need too much memory or take too long. */
 bool flush_is_due(const struct node *node);
 
 #endif

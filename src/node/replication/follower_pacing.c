@@ -1,10 +1,15 @@
-/* follower_pacing.c - which followers get new entries immediately.
+/* follower_pacing.c - chooses the followers that get new entries immediately.
  *
- * An entry is committed once a majority has it.  As many followers as that takes, the quickest
- * ones, are sent it first and without delay; entries for the others are batched briefly
- * (config.linger_ms), so that several writes travel, and are flushed to their disks, together. This
- * affects latency only: a follower that turns slow delays one or two commits by a linger
- * interval, and then another one takes its place among the quickest. */
+ * An entry is committed once a majority has it. The leader sends it without delay to as many
+ * followers as that takes, and chooses those that acknowledge fastest. Entries for the other
+ * followers are delayed by up to config.linger_ms, so that several of them share one message and
+ * one disk flush.
+ *
+ * Example: of three nodes, the leader and one follower are a majority. If B acknowledges in 1 ms
+ * and C in 3 ms, B gets each entry at once, and C gets batches.
+ *
+ * The choice affects latency only. If B turns slow, one or two commits take linger_ms longer, and
+ * then C takes its place. */
 #include "follower_pacing.h"
 
 #include "../membership/configs.h"
@@ -13,7 +18,8 @@
 #include <holdfast/arithmetic.h>
 #include <holdfast/wire.h>
 
-enum { LAG_MAX = 16 * 1024 }; /* a follower that is further behind has to catch up first */
+/* A follower that lacks more entries than this does not count as quick. */
+enum { LAG_MAX = 16 * 1024 };
 
 void pacing_sent(struct node *node, struct peer *peer, raft_index last)
 {
@@ -37,7 +43,8 @@ static bool keeps_up(const struct node *node, const struct raft_progress *progre
            progress->match + LAG_MAX >= raft_last_index(node->raft);
 }
 
-/* How many other voters a commit needs; UINT32_MAX: all. */
+/* Returns how many followers must acknowledge an entry to commit it. Returns UINT32_MAX, so that no
+ * follower is delayed, during a joint configuration or if the leader is not a voter. */
 static uint32_t followers_needed(const struct node *node)
 {
     const struct configuration *current = configs_current(node);
@@ -45,8 +52,8 @@ static uint32_t followers_needed(const struct node *node)
     return current->members.joint || !is_voter ? UINT32_MAX : configs_voters(current) / 2;
 }
 
-/* A follower's acknowledgement latency, or the age of its outstanding append if that is greater.
- * UINT64_MAX for one that is lagging or unreachable. */
+/* Returns how long the follower takes to acknowledge entries: its average, or the age of its
+ * unacknowledged append if that is greater. Returns UINT64_MAX if it lags or is unreachable. */
 static uint64_t delay_us(struct node *node, const struct raft_progress *member)
 {
     const struct peer *peer = peers_find(node, member->id);
@@ -56,7 +63,8 @@ static uint64_t delay_us(struct node *node, const struct raft_progress *member)
     return max_u64(waiting, peer->pace.ack_us);
 }
 
-/* The number of faster voters; ties go to the lower index. */
+/* Returns how many voters acknowledge faster than members[i]. Of two with the same delay, the
+ * earlier one in the array counts as faster. */
 static uint32_t rank(const struct raft_progress *members, const uint64_t *delays, uint32_t n,
                      uint32_t i)
 {
@@ -99,7 +107,6 @@ void pacing_acknowledged(struct node *node, const struct raft_msg *msg)
     rank_followers(node);
 }
 
-/* Leadership changed or an append was lost: restart the measurement. */
 void pacing_reset(struct node *node, struct peer *peer)
 {
     peer->pace.timed = 0;

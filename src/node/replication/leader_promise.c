@@ -1,6 +1,9 @@
-/* leader_promise.c - a restart must not shorten a promise, even if --election-timeout changes.  So
- * the longest possible promise is stored in a log meta row before it is made, and kept until it
- * expires. */
+/* leader_promise.c - stores for how long this node may promise its leader not to vote for another
+ * node.
+ *
+ * A node that restarts must keep the promises of its previous process, even if --election-timeout
+ * is shorter now. So a duration is stored in the log's `meta` table before it is promised, and is
+ * lowered only after the old promises have expired. */
 #include "leader_promise.h"
 
 #include "log_writer.h"
@@ -16,7 +19,7 @@ static const char ROW[] = "promised_ms";
 
 struct promise {
     uint64_t started_ms;
-    uint32_t longest_ms; /* as stored in the meta row */
+    uint32_t longest_ms; /* The duration that is stored on disk. */
     bool saving;
 };
 

@@ -1,5 +1,8 @@
-/* leader_promise.h - leader stickiness: how long this node promises its leader not to vote for
- * another node (docs/internals/RAFT.md, "Leases"). */
+/* leader_promise.h - makes a follower's promise to its leader survive a restart.
+ *
+ * In each reply to a heartbeat, a follower promises not to vote for another node for some time. The
+ * leader relies on these promises to serve reads without asking a majority (docs/internals/RAFT.md,
+ * "Leases"). The longest duration that this node promises is stored with its log. */
 #ifndef NODE_REPLICATION_LEADER_PROMISE_H
 #define NODE_REPLICATION_LEADER_PROMISE_H
 
@@ -8,11 +11,16 @@
 #include <holdfast/storage.h>
 
 void promise_start(struct node *node);
-/* The longest promise that this node may send, or may have sent before it restarted. */
+/* Returns the stored duration. The node must not promise more, and after a restart it must not vote
+ * for that long. */
 uint32_t promise_longest_ms(const struct node *node);
+/* Updates the stored duration to the configured election timeout. A shorter duration is stored only
+ * after the promises from before the restart have expired. */
 void promise_expire(struct node *node, uint64_t now_ms);
-/* A log write that changes nothing, unless the row is being written anyway. */
+/* Writes the stored duration again, unless such a write is pending. This changes nothing, and
+ * serves to measure the speed of an idle disk. */
 void promise_save_again(struct node *node);
+/* Call with every finished write of the log. Ignores those that did not store the duration. */
 void promise_saved(struct node *node, const struct log_job *job);
 
 #endif

@@ -1,9 +1,15 @@
-/* log_compaction.c - decides how much of the log is retained, and drops the rest.
+/* log_compaction.c - decides how much of the log is kept, and drops the rest.
  *
- * Only what the state store holds durably may be dropped.  Some entries before that stay for
- * followers that lag a little, so that they need no snapshot.  The log is shortened in steps of
- * STEP_ENTRIES, which piggyback on regular log writes (log_writer.c), so no client's write waits
- * for it. */
+ * An entry may be dropped only when the state's file durably contains its effects. Up to --log-keep
+ * such entries are kept anyway, so that a follower that lags a little needs no snapshot. The index
+ * up to which entries are dropped is the *goal*.
+ *
+ * Example: the state's file has the entries up to 9000, and 1000 are to be kept, so the goal is
+ * 8000. A reachable follower that has stored only 7500 lowers the goal to 7500. A follower at 6000
+ * is too far behind, and will get a snapshot.
+ *
+ * The log is shortened in small steps that share a transaction with new entries (log_writer.c), so
+ * no client waits for a large deletion. */
 #include "log_compaction.h"
 
 #include "../health/space.h"
@@ -19,22 +25,31 @@
 #include <holdfast/statemachine.h>
 
 enum {
-    STEP_ENTRIES = 512, /* dropped in one write of the log */
-    KEEP_PART = 4,      /* what is kept takes at most this fraction of the log's capacity */
-    FETCH_KEEPS = 4,    /* multiplies the bytes kept while a snapshot is being fetched */
+    STEP_ENTRIES = 512, /* One write of the log drops at most this many entries. */
+    KEEP_PART = 4, /* Entries kept for lagging followers may fill 1/KEEP_PART of the log's space. */
+    /* While a snapshot is being sent, the entries after it are kept up to FETCH_KEEPS times the
+     * usual bytes, or up to SNAPSHOT_KEEPS times the size of the snapshot if that is more. */
+    FETCH_KEEPS = 4,
     SNAPSHOT_KEEPS = 2,
+    /* For a reachable follower, up to this many times the usual number of entries are kept. */
     FOLLOWER_KEEPS = 2,
-    GOAL_STEP_PART = 10,   /* the goal moves by a tenth of what is kept, */
-    GOAL_STEP_MAX = 10000, /* at most by this many entries */
+    /* Entries are dropped only when 1/GOAL_STEP_PART of the kept number, or GOAL_STEP_MAX entries,
+     * can go at once. */
+    GOAL_STEP_PART = 10,
+    GOAL_STEP_MAX = 10000,
+    /* With fewer entries in the log, their average size counts as unknown. */
     ENTRIES_FOR_A_MEAN = 16,
+    /* A follower counts as reachable if it has answered within this many network timeouts. */
     ALIVE_TIMEOUTS = 10,
 };
 
 struct compaction {
-    raft_index goal;            /* entries up to here may be dropped */
-    raft_index base;            /* the log's base, as reported to the Raft core */
-    raft_index checked_durable; /* durable state for which the goal was last considered, */
-    uint64_t checked_sample_ms; /* and the time of the space check that was used */
+    raft_index goal; /* The entries up to this index may be dropped. */
+    raft_index base; /* The entries up to this index are already dropped, or are being dropped. */
+    /* The state's flushed index and the time of the disk space measurement with which `goal` was
+     * last computed. */
+    raft_index checked_durable;
+    uint64_t checked_sample_ms;
 };
 
 void compact_start(struct node *node, raft_index base)
@@ -44,7 +59,8 @@ void compact_start(struct node *node, raft_index base)
     *node->compaction = (struct compaction){ .goal = base, .base = base };
 }
 
-/* Keeps the entries for a live follower that lags by at most twice the normal retention. */
+/* Returns `goal`, the index up to which entries would be dropped, lowered so that each reachable
+ * follower keeps the entries that it lacks. Ignores followers whose log ends before `floor`. */
 static raft_index retain_for_followers(struct node *node, raft_index goal, raft_index floor)
 {
     struct raft_progress members[RAFT_MEMBERS_MAX];
@@ -66,7 +82,9 @@ static uint64_t saturating_product(uint64_t value, uint64_t factor)
     return value < UINT64_MAX / factor ? value * factor : UINT64_MAX;
 }
 
-/* Keep. */
+/* Returns `goal`, the index up to which entries would be dropped, lowered so that the entries after
+ * a snapshot in transfer are kept. Otherwise the follower would need another snapshot as soon as
+ * this one has arrived. The limit grows with the snapshot, so that a long transfer can succeed. */
 static raft_index retain_for_snapshots(struct node *node, raft_index goal, uint64_t keep_bytes,
                                        uint64_t entry_bytes)
 {
@@ -86,8 +104,9 @@ static void move_goal(struct node *node)
     struct compaction *c = node->compaction;
     const struct space_sample *sample = space_last_sample(node);
     raft_index durable = statemachine_durable(node->sm);
-    if (durable == c->checked_durable &&
-        sample->at_ms == c->checked_sample_ms) /* else followers have moved on, too */
+    /* Compute the goal again after each flush of the state. Also do so after each measurement of
+     * the disk, which is periodic, because followers may have caught up meanwhile. */
+    if (durable == c->checked_durable && sample->at_ms == c->checked_sample_ms)
         return;
     c->checked_durable = durable;
     c->checked_sample_ms = sample->at_ms;
@@ -128,7 +147,8 @@ bool compact_through(struct node *node, raft_index last)
     return c->base >= last && !log_writer_is_dropping(node);
 }
 
-/* The Raft core learns how far the next step goes before anything is dropped. */
+/* The Raft core is informed before the entries are dropped, so it never asks to send an entry that
+ * is gone. */
 void compact_run(struct node *node)
 {
     struct compaction *c = node->compaction;
@@ -138,7 +158,9 @@ void compact_run(struct node *node)
     if (c->base >= c->goal || log_writer_is_dropping(node))
         return;
     raft_index last = min_u64(c->goal, c->base + STEP_ENTRIES);
-    raft_index core_base = raft_first_index(node->raft) - 1; /* it may have forgotten old terms */
+    /* The Raft core remembers a limited number of terms, and may have given up the oldest entries
+     * by itself. Their terms are unknown, so drop all of those entries in one step. */
+    raft_index core_base = raft_first_index(node->raft) - 1;
     if (last < core_base && core_base <= c->goal)
         last = core_base;
     raft_term term = raft_term_at(node->raft, last);

@@ -1,4 +1,4 @@
-/* log_compaction.h - drops log entries that the state store already covers. */
+/* log_compaction.h - drops old log entries whose effects are already in the state's file. */
 #ifndef NODE_REPLICATION_LOG_COMPACTION_H
 #define NODE_REPLICATION_LOG_COMPACTION_H
 
@@ -6,13 +6,17 @@
 
 #include <holdfast/raft.h>
 
-/* Also after a snapshot: the log begins after it. */
+/* Call at startup, and again after a snapshot was installed. The log begins after the index
+ * `base`. */
 void compact_start(struct node *node, raft_index base);
+/* Drops the next batch of entries, if more are in the log than need to be kept. */
 void compact_run(struct node *node);
-/* A follower that is alive still needs entries up to `last`. */
+/* Whether a reachable follower, or a snapshot that is being sent, still needs an entry up to
+ * `last`. */
 bool compact_is_needed_by_followers(struct node *node, raft_index last);
-/* Drops the entries up to `last`, which the state store covers, even if a follower needs them.
- * True: the log's writer has all jobs for that. */
+/* Asks to drop all entries up to `last`, even if a follower needs them. The state's file must
+ * contain those entries. Call repeatedly: returns true once the log's writer thread has been given
+ * all the necessary writes. */
 bool compact_through(struct node *node, raft_index last);
 
 #endif

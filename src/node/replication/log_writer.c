@@ -1,7 +1,8 @@
-/* log_writer.c - hands the log's writes to the store and knows which of them are durable.
+/* log_writer.c - passes writes to the log's writer thread, and tracks which entries are durable.
  *
- * The newest entries stay in memory, in the tail: all that are not durable yet, so that they can be
- * sent and applied meanwhile, and of the durable ones as many as the bounds allow. */
+ * The newest entries also stay in memory, in a ring buffer called the *tail*. The tail has all
+ * entries that are not yet durable or not yet applied, and older entries up to a size limit. So
+ * followers and the state machine rarely have to read the log from disk. */
 #include "log_writer.h"
 
 #include "../moving_average.h"
@@ -29,28 +30,31 @@ struct log_writer {
         struct tail_entry {
             struct slice record;
             struct blob *owner;
-        } *ring; /* by index; capacity a power of two */
+        } *ring; /* Entry i is at ring[i % capacity]. The capacity is a power of two. */
         size_t capacity;
-        raft_index first; /* entries first .. first + n - 1 */
+        raft_index first; /* The ring holds the `n` entries from this index on. */
         size_t n;
         size_t bytes;
     } tail;
-    struct unfinished { /* oldest first */
+    /* A ring buffer of the Raft core's writes that are not durable yet, oldest first. */
+    struct unfinished {
         raft_ticket ticket;
-        raft_index first, last; /* first 0: no entries */
+        /* The entries that the write stores. `first` is 0 if it changes no entries. */
+        raft_index first, last;
         uint64_t since_ms;
     } writes[LOG_WRITES_MAX];
-    uint32_t head;         /* the oldest; there are node->n_log_writes */
-    raft_index drop_index; /* not 0: the next write drops the entries up to here */
+    uint32_t head; /* The position of the oldest of the node->n_log_writes elements in `writes`. */
+    /* Unless this is 0, the next write also deletes the entries up to this index. */
+    raft_index drop_index;
     raft_term drop_term;
-    bool is_drop_in_flight; /* such a write is under way */
+    bool is_drop_in_flight; /* True while a write that deletes old entries is pending. */
+    /* The moving average of how long a write of entries takes. */
     uint64_t write_us;
-    uint64_t written_ms; /* how long writes of entries take, smoothed; when the last
-                          * ended */
-    uint64_t latest_ms;  /* duration of the last write of any kind */
+    uint64_t written_ms; /* The time at which the last write of entries finished. */
+    uint64_t latest_ms;  /* How long the last write of any kind took. */
 };
 
-/* ---- the tail */
+/* ---- the tail: the newest entries, in memory */
 
 static struct tail_entry *slot(const struct tail *tail, raft_index index)
 {
@@ -86,6 +90,7 @@ static void tail_push(struct tail *tail, raft_index index, struct slice record, 
     tail->bytes += record.size;
 }
 
+/* Removes the entries from the index `first` on. */
 static void tail_truncate(struct tail *tail, raft_index first)
 {
     while (tail->n > 0 && tail->first + tail->n > first)
@@ -94,6 +99,7 @@ static void tail_truncate(struct tail *tail, raft_index first)
         tail->first = first;
 }
 
+/* Removes the oldest entries while the tail is too large, but none after the index `durable`. */
 static void tail_trim(struct tail *tail, raft_index durable)
 {
     while (tail->n > 0 && tail->first <= durable &&
@@ -102,8 +108,6 @@ static void tail_trim(struct tail *tail, raft_index durable)
         tail->first++;
     }
 }
-
-/* ---- start and stop */
 
 void log_writer_start(struct node *node, const struct log_boot *log)
 {
@@ -120,11 +124,13 @@ void log_writer_stop(struct node *node)
     free(node->log_writer->tail.ring);
 }
 
-/* ---- writing */
+/* ---- writing to the log */
 
 static void attach_drop(struct log_writer *w, struct log_job *job)
 {
-    if (job->base != 0) /* an installed snapshot's, which covers more */
+    /* A job that installs a snapshot already deletes more entries than the scheduled deletion
+     * would. */
+    if (job->base != 0)
         w->drop_index = 0;
     if (w->drop_index == 0 || w->is_drop_in_flight)
         return;
@@ -145,13 +151,15 @@ void log_writer_accept(struct node *node, struct log_job *job)
                                   .since_ms = node_now(node) };
     if (job->first > 0) {
         write->last = job->first + job->n - 1;
-        if (job->n == 0) /* a snapshot replaces the whole log */
+        /* A job that truncates the log and has no entries installs a snapshot, which replaces the
+         * whole log. */
+        if (job->n == 0)
             tail_truncate(&w->tail, 0);
         tail_truncate(&w->tail, job->first);
         for (uint32_t i = 0; i < job->n; i++)
             tail_push(&w->tail, job->first + i, job->entries[i].record, job->entries[i].owner);
         if (job->first <= node->durable)
-            node->durable = job->first - 1; /* later entries are about to be overwritten */
+            node->durable = job->first - 1; /* The job overwrites the entries from `first` on. */
     }
     attach_drop(w, job);
 }
@@ -175,8 +183,10 @@ const char *log_writer_saved_row(const struct log_job *job, const char *key)
     return job->n_meta == 1 && strcmp(job->meta[0].key, key) == 0 ? job->meta[0].text : NULL;
 }
 
-/* A finished write says nothing of entries that a later, unfinished one erases: the durable
- * index stays below the first index that any unfinished write touches (B16). */
+/* Advances node->durable, given a finished write that ended at the index `last`. A later write that
+ * is still pending may replace some of those entries, and its own entries are not durable yet. So
+ * node->durable stays below the first index of every pending write (known bug B16 in
+ * docs/internals/TESTING.md). */
 static void note_durable(struct node *node, raft_index last)
 {
     const struct log_writer *w = node->log_writer;
@@ -198,7 +208,9 @@ void log_writer_done(struct node *node, const struct log_job *job)
         w->written_ms = node_now(node);
         w->write_us = moving_average(w->write_us, took_us);
     }
-    if (job->base != 0 && job->n_meta == 0) { /* else it was an installed snapshot's */
+    /* A deletion of old entries has finished. A job that installs a snapshot also sets `base`, but
+     * differs in having `meta` rows. */
+    if (job->base != 0 && job->n_meta == 0) {
         w->is_drop_in_flight = false;
         node->stats.compactions++;
         node_wake(node);
@@ -229,7 +241,7 @@ uint64_t log_writer_latest_ms(const struct node *node, uint64_t now_ms)
     return max_u64(node->log_writer->latest_ms, log_writer_oldest(node, now_ms).age_ms);
 }
 
-/* ---- is_drop_in_flight the oldest entries */
+/* ---- deleting the oldest entries */
 
 void log_writer_drop(struct node *node, raft_index base, raft_term base_term)
 {
@@ -252,9 +264,10 @@ void log_writer_flush(struct node *node)
     log_writer_submit(node, job);
 }
 
-/* ---- reading */
+/* ---- reading the log */
 
-/* Wraps the callback to stop reading the store once the tail holds the rest. */
+/* Wraps the caller's callback while entries are read from disk, to stop at the first entry that is
+ * also in memory. */
 struct store_reader {
     const struct tail *tail;
     raft_index next;

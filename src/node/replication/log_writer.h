@@ -1,11 +1,11 @@
-/* log_writer.h - writes the log in order, one transaction per job, and reads it.
+/* log_writer.h - writes the Raft log in order, one transaction per job, and reads it.
  *
- * Submitted entries are readable immediately, from an in-memory tail.  node->durable is the last
- * one that would survive a crash:
+ * The newest entries are also kept in memory, in the *tail*, so an entry can be sent and applied
+ * while it is still being written. node->durable is the last entry that would survive a crash:
  *
- *   index   1 ... 90 | 91 ... 97 | 98 99
- *   store   yes      | yes       | being written     durable = 97
- *   tail    no       | yes       | yes               log_writer_memory_first = 91 */
+ *    index     1 ... 90 | 91 ... 97 | 98 99
+ *    on disk   yes      | yes       | being written     node->durable = 97
+ *    in tail   no       | yes       | yes               log_writer_memory_first = 91 */
 #ifndef NODE_REPLICATION_LOG_WRITER_H
 #define NODE_REPLICATION_LOG_WRITER_H
 
@@ -14,46 +14,59 @@
 #include <holdfast/raft.h>
 #include <holdfast/storage.h>
 
-enum { LOG_WRITES_MAX = 256 }; /* a step takes at most one */
+/* The most writes that may be pending. Each step of the Raft core adds at most one. */
+enum { LOG_WRITES_MAX = 256 };
 
 void log_writer_start(struct node *node, const struct log_boot *log);
 void log_writer_stop(struct node *node);
 
-/* Notes a write that the Raft core asked for (job->ticket is set): its entries can be read from now
- * on. log_writer_submit follows. */
+/* Registers a write that the Raft core has asked for, so that its entries can be read from now on.
+ * Call log_writer_submit with the same job afterwards. */
 void log_writer_accept(struct node *node, struct log_job *job);
+/* Passes the job to the log's writer thread. The finished job returns through node_on_storage. */
 void log_writer_submit(struct node *node, struct log_job *job);
+/* Call with each finished job, in order. Advances node->durable and node->durable_ticket. */
 void log_writer_done(struct node *node, const struct log_job *job);
-/* Stores a row of text in the log's environment. */
+/* Starts to write `text` under `key` to the `meta` table of the log's database, which holds this
+ * node's local settings. The write is ordered with the writes of entries. */
 void log_writer_save_row(struct node *node, const char *key, const char *text);
-/* The text that this job stored under `key`; NULL if it did not write that row. */
+/* If `job` came from log_writer_save_row with this `key`, returns the text that it wrote. Otherwise
+ * returns NULL. */
 const char *log_writer_saved_row(const struct log_job *job, const char *key);
 
 struct pending_write {
     uint64_t age_ms;
-    raft_index last; /* 0: it has no entries */
+    raft_index last; /* The index of the write's last entry, or 0 if it has no entries. */
 };
-/* The oldest write that is not durable yet; zeroes if there is none. */
+/* Returns the oldest of the Raft core's writes that is not durable yet, or zeros if there is
+ * none. */
 struct pending_write log_writer_oldest(const struct node *node, uint64_t now_ms);
-/* The latest write's duration, including queueing, or the oldest pending write's age if greater. */
+/* Returns how long the last finished write took, including its time in the queue. If a pending
+ * write is already older than that, returns its age instead. */
 uint64_t log_writer_latest_ms(const struct node *node, uint64_t now_ms);
 
-/* Schedules dropping the entries up to `base` with the next write. */
+/* Schedules the deletion of the entries up to `base`. The next write of the log carries it out. */
 void log_writer_drop(struct node *node, raft_index base, raft_term base_term);
-bool log_writer_is_dropping(const struct node *node); /* scheduled, but not submitted yet */
-/* Submits a scheduled drop on its own if the log is idle at the end of a loop iteration. */
+/* Whether a deletion is scheduled, but not yet passed to the writer thread. */
+bool log_writer_is_dropping(const struct node *node);
+/* If no other write is pending, submits a scheduled deletion of old entries as a write of its own.
+ * Call at the end of a loop iteration. */
 void log_writer_flush(struct node *node);
 
-/* Calls `fn` with consecutive records from `first` until it returns false or nothing is left.  A
- * corrupt record ends the process. */
+/* Calls `fn` with each record from the index `first` on, until `fn` returns false or the log ends.
+ * A corrupt record ends the process. */
 void log_writer_read(struct node *node, raft_index first, log_read_fn *fn, void *arg);
-/* True if the entry is not in memory, and this iteration has used up its time for log reads. */
+/* Whether a loop over the log should stop at `index`, and continue in the next iteration. That is
+ * so if the entry is not in memory, and this iteration has already waited too long for the log's
+ * disk. */
 bool log_writer_should_yield(const struct node *node, raft_index index);
-/* Records from here on are in memory; older ones live only during the call of `fn`. */
+/* Returns the first index that is kept in memory. An earlier record is read from disk, and its
+ * bytes are valid only during the callback of log_writer_read. */
 raft_index log_writer_memory_first(const struct node *node);
-/* Bytes of the entries after `index` that are in memory. */
+/* Returns the total size of the entries after `index`, counting only those that are in memory. */
 uint64_t log_writer_bytes_behind(const struct node *node, raft_index index);
-/* How long it takes to make entries durable; 0: none were written lately. */
+/* Returns the average time that it takes to make entries durable, or 0 if none were written in the
+ * last minute. */
 uint64_t log_writer_us(const struct node *node);
 
 #endif

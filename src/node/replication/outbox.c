@@ -1,5 +1,9 @@
-/* outbox.c - sends the core's messages: now, or when the write that they wait for is durable.
- * An append is turned into frames here: its entries are fetched, split by number and size. */
+/* outbox.c - holds the Raft core's messages until the log writes that they depend on are durable,
+ * and then encodes and sends them.
+ *
+ * An append message of the core only names a range of indexes. This file reads those entries, and
+ * splits them into frames of limited size. If it sends only part of the range, it notes that in
+ * peer->truncated_at, and the core sends the rest later. */
 #include "outbox.h"
 
 #include "../membership/lost_writes.h"
@@ -16,15 +20,20 @@
 #include <string.h>
 
 enum {
-    HELD_MAX = 1024, /* messages that wait for their ticket; beyond, the oldest is dropped */
-    FRAME_BYTES_MAX = 1024 * 1024, /* of one append frame, but at least one entry */
-    PROBE_BYTES = 64 * 1024,       /* a probe stops adding frames at this size */
+    /* At most this many messages wait for a log write. Beyond that, the oldest one is dropped. */
+    HELD_MAX = 1024,
+    /* The size limit of one append frame. A larger entry gets a frame of its own. */
+    FRAME_BYTES_MAX = 1024 * 1024,
+    /* While the leader searches for the point where a follower's log matches its own (probing), it
+     * adds no further frame to an append of this size. */
+    PROBE_BYTES = 64 * 1024,
 };
 
 struct outbox {
     struct raft_msg held[HELD_MAX];
     uint32_t n_held;
-    struct raft_msg own[HELD_MAX]; /* from this node to itself */
+    /* Messages from this node to itself that are ready to be delivered. */
+    struct raft_msg own[HELD_MAX];
     uint32_t n_own;
 };
 
@@ -38,12 +47,14 @@ static bool is_reply(enum raft_msg_type type)
     return type == RAFT_VOTE_REPLY || type == RAFT_APPEND_REPLY || type == RAFT_HEARTBEAT_REPLY;
 }
 
-/* ---- appends */
+/* ---- sending the entries of an append message */
 
 struct append {
     struct node *node;
-    struct frame frame; /* the one being filled; msg.append.n counts its records */
-    uint32_t left;      /* entries still asked for */
+    /* The frame that is being filled. Its msg.append.n counts the records so far. */
+    struct frame frame;
+    /* The number of entries that the Raft core has asked for, and that are not in a frame yet. */
+    uint32_t left;
     size_t frame_bytes;
     size_t bytes;
 };
@@ -58,8 +69,9 @@ static void append_flush(struct append *append)
     append->frame_bytes = 0;
 }
 
-/* The core resumes after the first frame of a probe that is acknowledged, and sends the rest again.
- * On a slow link that matters, so a probe ends early. */
+/* Whether to end this append early because the follower is being probed, which means that the
+ * leader does not know where their logs match. When the first frame is acknowledged, the Raft core
+ * sends everything after that frame again. On a slow link, sending more would waste much time. */
 static bool is_large_probe(const struct append *append)
 {
     struct raft_progress members[RAFT_MEMBERS_MAX];
@@ -72,8 +84,9 @@ static bool is_large_probe(const struct append *append)
     return false;
 }
 
-/* A record that comes from the log lives only while the log is being read, so a frame never mixes
- * entries of the log with those of the tail, and is sent before the read ends. */
+/* Adds one record to the frame, and sends the frame when it is full. A record that was read from
+ * disk is valid only while that read lasts. So the frame is also sent after the last record from
+ * disk, before the records in memory follow. Returns false to stop reading. */
 static bool append_add(void *arg, raft_index index, struct slice record)
 {
     struct append *append = arg;
@@ -98,9 +111,10 @@ static bool append_add(void *arg, raft_index index, struct slice record)
     return append->left > 0;
 }
 
-/* The core's max_inflight counts messages, not bytes.  On a slow link the queue would overflow, and
- * all that follows a dropped frame would be sent in vain.  So entries wait in the log until the
- * link has caught up.  (truncated_at cannot hold back the first entry.) */
+/* Whether so much is queued for the follower that further entries should stay in the log for now.
+ * The Raft core limits the number of messages in flight, but not their size. On a slow link the
+ * queue would overflow, and everything after a dropped frame would be sent in vain. An append that
+ * starts at index 1 is never held back, because peer->truncated_at cannot express the index 0. */
 static bool is_congested(const struct node *node, const struct raft_msg *msg)
 {
     return msg->append.prev > 0 &&
@@ -117,28 +131,31 @@ static void send_append(struct node *node, const struct raft_msg *msg)
     append.frame.raft.msg.append.n = 0;
     struct peer *peer = peers_find(node, msg->to);
     if (peer == NULL)
-        return; /* forgotten since this message was held */
+        return; /* The peer was removed while this message was held. */
     if (peer->truncated_at != 0 && msg->append.prev >= peer->truncated_at)
-        return; /* the previous append was cut short */
+        return; /* The previous append was cut short, so this one would leave a gap. */
     if (msg->append.n == 0) {
         append_flush(&append);
         return;
     }
     if (msg->append.prev + 1 < raft_first_index(node->raft))
-        return; /* it waited while its entries were dropped; the core knows of that */
+        return; /* The entries were compacted while this message was held. */
     if (!is_congested(node, msg)) {
         log_writer_read(node, msg->append.prev + 1, append_add, &append);
         pacing_sent(node, peer, msg->append.prev + msg->append.n - append.left);
     }
-    if (append.left > 0) { /* after this step, RAFT_SENT makes the core resend the rest */
+    /* Not all entries were sent. core_run reports that to the Raft core, which sends the rest
+     * later. */
+    if (append.left > 0) {
         peer->truncated_at = msg->append.prev + msg->append.n - append.left;
         node_wake(node);
     }
 }
 
-/* ---- any message */
+/* ---- sending and holding messages of any type */
 
-/* Caps a promise at the stored duration, which a restart would honor. */
+/* A heartbeat reply promises the leader not to vote for another node for some time. Limits that
+ * time to the duration that is stored on disk, because a restarted node would honor only that. */
 static void cap_promise(struct node *node, struct raft_msg *msg)
 {
     if (msg->type == RAFT_HEARTBEAT_REPLY &&
@@ -162,7 +179,8 @@ static void send_now(struct node *node, const struct raft_msg *msg)
     }
     struct frame frame = { .type = FRAME_RAFT, .raft.msg = *msg };
     cap_promise(node, &frame.raft.msg);
-    /* A reply uses its request's lane, and releases the request that waits there. */
+    /* Appends and their replies use the bulk connection, and a witness's RAFT_MARK takes the place
+     * of an append. Replies are sent as urgent, so they are never delayed for batching. */
     enum lane lane =
         msg->type == RAFT_APPEND_REPLY || msg->type == RAFT_MARK ? LANE_BULK : LANE_CONTROL;
     peers_send(node, msg->to, lane, is_reply(msg->type), &frame);
@@ -170,8 +188,9 @@ static void send_now(struct node *node, const struct raft_msg *msg)
         receipt_send(node, msg);
 }
 
-/* A message of an earlier term may be dropped, and an append must be: its entries may have been
- * replaced since.  A pre-vote's term is not the sender's, so it is left alone. */
+/* Whether the term has changed while the message was held. Any such message may be dropped, and an
+ * append must be, because its entries may have been replaced. Pre-vote messages are exempt, because
+ * they do not carry the sender's own term. */
 static bool outdated(const struct node *node, const struct raft_msg *msg)
 {
     bool pre = (msg->type == RAFT_VOTE && msg->vote.pre) ||
@@ -179,20 +198,22 @@ static bool outdated(const struct node *node, const struct raft_msg *msg)
     return !pre && msg->term != node->term;
 }
 
-/* Drops the oldest message to another node: Raft repeats what is lost between servers, but a
- * candidate's own vote comes only once. */
+/* Makes room by dropping the oldest message to another node. Raft repeats messages that are lost
+ * between nodes. But it does not repeat this node's messages to itself, such as a candidate's own
+ * vote. */
 static void drop_one_held(struct node *node)
 {
     struct outbox *box = node->outbox;
     uint32_t i = 0;
     while (i < box->n_held && box->held[i].to == node->config.identity.id)
         i++;
-    ASSERT(i < box->n_held); /* at most one message to itself per unfinished write */
+    /* There is at most one message to this node itself for each pending log write, and HELD_MAX is
+     * larger than LOG_WRITES_MAX. */
+    ASSERT(i < box->n_held);
     box->n_held--;
     memmove(box->held + i, box->held + i + 1, (box->n_held - i) * sizeof *box->held);
 }
 
-/* A message waits for its ticket. */
 void outbox_send(struct node *node, const struct raft_msg *msg)
 {
     struct outbox *box = node->outbox;
@@ -210,8 +231,9 @@ static bool is_grant(const struct raft_msg *msg, bool pre)
     return msg->type == RAFT_VOTE_REPLY && msg->vote_reply.granted && msg->vote_reply.pre == pre;
 }
 
-/* Pre-votes that have waited behind this node's vote are dropped.  They were requested because the
- * vote was slow, and would depose the leader that it is about to elect. */
+/* A granted pre-vote is dropped if it has waited behind this node's real vote. Its sender asked for
+ * it only because the real vote was slow to reach the disk. Granting it now would help to depose
+ * the leader that the real vote is about to elect. */
 void outbox_release(struct node *node)
 {
     struct outbox *box = node->outbox;

@@ -1,5 +1,8 @@
-/* outbox.h - the Raft core's messages: sent, or held until the log write that they depend on is
- * durable. */
+/* outbox.h - sends the messages of the Raft core.
+ *
+ * Many messages may leave only after a write to the log is durable. A vote, for example, must be on
+ * disk before it is granted. Such a message names that write by its sequence number, the *ticket*,
+ * and waits here (docs/internals/RAFT.md, "The ticket rule"). */
 #ifndef NODE_REPLICATION_OUTBOX_H
 #define NODE_REPLICATION_OUTBOX_H
 
@@ -7,13 +10,16 @@
 
 #include <holdfast/raft.h>
 
-enum { APPEND_BYTES_MAX = 4 * 1024 * 1024 }; /* of one append message, over all its frames */
+/* The most bytes of entries that are sent for one append message of the Raft core. */
+enum { APPEND_BYTES_MAX = 4 * 1024 * 1024 };
 
 void outbox_start(struct node *node);
+/* Sends the message now, or holds a copy until the log write that it depends on is durable. */
 void outbox_send(struct node *node, const struct raft_msg *msg);
-/* Sends the messages whose writes have become durable. */
+/* Sends the held messages whose log writes have become durable. Call after writes have finished. */
 void outbox_release(struct node *node);
-/* The oldest message of this node to itself. */
+/* Removes the oldest message that this node has sent to itself, such as its own vote, and stores it
+ * in `msg`. Returns false if there is none. */
 bool outbox_take_loopback(struct node *node, struct raft_msg *msg);
 
 #endif

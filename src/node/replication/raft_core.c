@@ -1,5 +1,7 @@
-/* raft_core.c - steps the Raft core and executes its update: log writes and messages.  Other
- * effects of a step are reported to node.c. */
+/* raft_core.c - passes events to the Raft core, and carries out the update that the core returns.
+ *
+ * This file builds the log write that the update asks for, and sends its messages. All other
+ * effects, such as a new leader or a confirmed read, go to node.c through node->on_step. */
 
 #include "raft_core.h"
 
@@ -22,11 +24,14 @@
 #include <string.h>
 
 struct core {
-    struct raft_update update; /* of the last step */
+    struct raft_update update; /* The update that the last step has returned. */
     bool stepping;
-    raft_term led_term; /* the last one for which report_silent_peers has run */
+    /* The last term in which this node became leader and ran report_silent_peers. */
+    raft_term led_term;
+    /* The leader stamps its entries with the monotonic clock plus `offset_ms`. The offset was last
+     * moved toward the wall clock at the monotonic time `adjusted_ms`. */
     struct stamp {
-        raft_term term; /* of the leadership that it is for */
+        raft_term term; /* The offset is valid only in this term. */
         uint64_t offset_ms;
         uint64_t adjusted_ms;
     } stamp;
@@ -53,15 +58,16 @@ void core_start(struct node *node, const struct raft_config *config, struct raft
     node->commit = boot->commit;
 }
 
-/* ---- the time that a leader writes into its entries, by which tokens expire.
+/* ---- the time stamps of entries, by which tokens expire
  *
- * It begins with the wall clock.  While the node leads, it advances steadily, and slews toward the
- * wall clock by at most a tenth of the elapsed time: a clock that is wrong for a moment neither
- * ends a token early nor extends one. */
+ * A new leader starts with its wall clock. From then on its time stamps follow the monotonic clock,
+ * and are corrected toward the wall clock by at most a tenth of the elapsed time. So a wall clock
+ * that is wrong for a moment neither ends a token early nor extends one. */
 
 enum { SLEW_DIVISOR = 10, ADJUST_MS = 1000 };
 
-/* How far the wall clock is ahead of the monotonic one; modulo 2^64. */
+/* Returns what to add to the monotonic time `now_ms` to get an entry's time stamp. The subtraction
+ * may wrap around, which the later addition undoes. */
 static uint64_t offset_at(const struct node *node, uint64_t now_ms)
 {
     const struct stamp *stamp = &node->core->stamp;
@@ -93,9 +99,10 @@ static uint64_t timestamp_take(struct node *node)
     return now_ms + offset;
 }
 
-/* ---- what must be stored */
+/* ---- building the log write that a step asks for */
 
-/* All records of a proposal share one blob; each entry points into it. */
+/* Encodes one log entry for each client write in `ops`. All entries point into one shared buffer,
+ * so a batch needs a single allocation. */
 static void encode_proposal(struct log_job *job, const struct op_list *ops, struct record record)
 {
     size_t size = 0;
@@ -121,7 +128,8 @@ static void encode_proposal(struct log_job *job, const struct op_list *ops, stru
     blob_unref(blob);
 }
 
-/* The configuration that the core has just made, with the addresses that go with its ids. */
+/* Encodes the configuration entry that the Raft core has just created. The core knows only the
+ * members' ids, so their addresses come from `wanted` and from the current configuration. */
 static void encode_members(struct node *node, struct log_job *job,
                            const struct configuration *wanted, struct record record)
 {
@@ -146,7 +154,7 @@ static void take_received(struct node *node, struct log_job *job, const struct s
         if (source->records[skip + i].kind != RAFT_MEMBERS)
             continue;
         enum err err = configuration_decode(source->records[skip + i].payload, &configuration);
-        ASSERT(err == OK); /* already decoded once for the Raft core */
+        ASSERT(err == OK); /* inbox.c has already decoded this payload successfully. */
         configs_push(node, job->first + i, &configuration);
     }
 }
@@ -173,7 +181,8 @@ static void add_entries(struct node *node, struct log_job *job, const struct sou
     }
 }
 
-/* A snapshot replaces the log up to `base`.  The row makes a restart finish the installation. */
+/* Makes `job` replace the log up to the snapshot's index. The job also writes the `meta` row
+ * "install", so that after a crash the next start finishes the installation. */
 static void add_base(struct node *node, struct log_job *job, const struct source *source)
 {
     const struct raft_update *u = &node->core->update;
@@ -189,7 +198,7 @@ static void add_base(struct node *node, struct log_job *job, const struct source
         configs_install(node, u->save.base, source->configuration, u->save.keep);
 }
 
-/* The write that the step asks for; NULL: none. */
+/* Builds the log write that the last step has asked for. Returns NULL if it has asked for none. */
 static struct log_job *prepare_write(struct node *node, const struct source *source)
 {
     const struct raft_update *u = &node->core->update;
@@ -218,9 +227,11 @@ static struct log_job *prepare_write(struct node *node, const struct source *sou
     return job;
 }
 
-/* ---- one step */
+/* ---- passing one event to the Raft core */
 
-/* New entries for those followers that a commit needs, or all other messages. */
+/* Sends one of two groups of the last step's messages. The `urgent` ones are the new entries for
+ * the followers that a commit needs, and leave at once. All others leave at the end of the
+ * iteration. */
 static void send_messages(struct node *node, bool urgent)
 {
     const struct raft_update *u = &node->core->update;
@@ -274,8 +285,9 @@ static void note_copies(struct node *node, const struct raft_update *u)
         log_info("writes have all their copies again", "");
 }
 
-/* A leader that hangs or has lost power closes no connection, so only its silence shows that the
- * election and the next commits must do without it. */
+/* Marks the former leader as unreachable if it has stopped sending heartbeats. A leader that hangs
+ * or has lost power closes no connection. So only its silence shows that the election and the next
+ * commits must not wait for it. */
 static void note_lost_leader(struct node *node, uint64_t now_ms)
 {
     struct peer *leader = peers_find(node, node->leader);
@@ -284,7 +296,8 @@ static void note_lost_leader(struct node *node, uint64_t now_ms)
         leader->silent = true;
 }
 
-/* Without these messages a node neither votes nor wins, not even with its own vote. */
+/* Whether the event is a message that elections depend on. A node that ignores these messages
+ * neither votes nor wins, because even its own vote reaches it as a message. */
 static bool is_part_of_election(const struct raft_event *event)
 {
     return event->type == RAFT_RECV &&
@@ -320,8 +333,9 @@ enum raft_status core_step(struct node *node, struct raft_event *event, const st
     note_copies(node, u);
 
     struct log_job *job = prepare_write(node, source != NULL ? source : &nothing);
-    /* "The leader can write to its disk in parallel with replicating to the followers" (thesis
-     * 10.2.1).  Followers that the commit needs come first, since their path takes longer. */
+    /* "The leader can write to its disk in parallel with replicating to the followers" (Raft
+     * thesis, 10.2.1). The followers that the commit needs come first, because they need both a
+     * network trip and a disk write. */
     send_messages(node, true);
     if (job != NULL)
         log_writer_submit(node, job);
@@ -372,7 +386,8 @@ static void step(struct node *node, struct raft_event event)
     ASSERT(status != RAFT_INVALID || event.type == RAFT_RECV);
 }
 
-/* A new leader would otherwise wait for them for a commit timeout before it uses the witness. */
+/* Tells the Raft core of a new leader which peers are already known to be unreachable. Otherwise
+ * the leader would wait for them for a commit timeout, before it lets the witness stand in. */
 static void report_silent_peers(struct node *node)
 {
     node->core->led_term = node->term;

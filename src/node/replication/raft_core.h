@@ -1,4 +1,7 @@
-/* raft_core.h - steps the Raft core and carries out what its update asks for. */
+/* raft_core.h - the node's only way to pass an event to the Raft core (src/raft).
+ *
+ * The core does no I/O. Each *step* gives it one event, and returns an update that says what to
+ * write and what to send. core_step carries out that update. */
 #ifndef NODE_REPLICATION_RAFT_CORE_H
 #define NODE_REPLICATION_RAFT_CORE_H
 
@@ -10,30 +13,39 @@
 #include <holdfast/storage.h>
 #include <holdfast/wire.h>
 
-/* An event's payload, stored if the core requests it. */
+/* The data that belongs to an event. The Raft core sees only indexes and terms, so the bytes that
+ * it asks to store come from here. Only the fields for the type of the event are set. */
 struct source {
-    const struct record *records;              /* of an append: decoded, */
-    const struct slice *bytes;                 /* as received, */
-    struct blob *owner;                        /* and the buffer that holds them */
-    const struct op_list *ops;                 /* of a proposal */
-    const struct configuration *configuration; /* of a change of the members, or of a snapshot */
-    struct set_aside set_aside;                /* before a snapshot erases entries */
-    const char *terms;                         /* the term history of its sender */
+    const struct record *records; /* The decoded entries of a received append. */
+    const struct slice *bytes;    /* The same entries in their encoded form, as they are stored. */
+    struct blob *owner;           /* The buffer into which `records` and `bytes` point. */
+    const struct op_list *ops;    /* The client writes that the leader proposes. */
+    /* The proposed configuration of a membership change, or the configuration of a snapshot. */
+    const struct configuration *configuration;
+    /* The local data to save in a separate folder before a snapshot overwrites it. */
+    struct set_aside set_aside;
+    const char *terms; /* The term history of a snapshot's sender, as text (term_history.h). */
 };
 
 void core_start(struct node *node, const struct raft_config *config, struct raft_boot *boot);
 
-/* Sets the event's time itself: a loop iteration may be slow.  `source` may be NULL. */
+/* Passes one event to the Raft core, and starts the resulting log write and messages. Sets
+ * event->now itself, because node->now_ms may be old in a slow iteration. `source` may be NULL.
+ * Must not be called during another step; core_is_stepping tells whether one is running. */
 enum raft_status core_step(struct node *node, struct raft_event *event,
                            const struct source *source);
 bool core_is_stepping(const struct node *node);
-/* Runs the core's timer, and steps it with this node's messages to itself. */
+/* Fires the Raft core's timer if it is due, and delivers the messages that this node has sent to
+ * itself. Also reports unreachable followers and partly sent appends to the core. */
 void core_run(struct node *node);
 uint64_t core_deadline(const struct node *node);
-uint64_t core_timestamp(const struct node *node); /* that an entry would get now */
-/* Of the write that the last step asked for; 0: none. */
+/* Returns the time stamp that a new entry would get now, in milliseconds since the epoch. */
+uint64_t core_timestamp(const struct node *node);
+/* Returns the sequence number of the log write that the last step has started, or 0 if it started
+ * none. That write is durable once node->durable_ticket has reached the number. */
 raft_ticket core_last_ticket(const struct node *node);
-/* What the core knows of a member; false: there is no such member. */
+/* Copies the Raft core's replication state for the member `id` to `out`. Returns false if there is
+ * no such member. */
 bool core_progress(const struct node *node, raft_id id, struct raft_progress *out);
 
 #endif

@@ -1,9 +1,10 @@
-/* term_history.c - remembers the first entry of each term beyond compaction, in the log's rows
- * `terms`, `terms.1` and so on, and compares two such histories.
+/* term_history.c - stores where each term begins, and compares two such histories. The history is
+ * text in the rows `terms`, `terms.1` and so on of the log's `meta` table.
  *
- * A leader has all committed entries, unless a member has lost data: with an old copy of its
- * directory, it can help elect a leader that lacks them.  It can even vote twice in a term, so the
- * checksum of the first entry tells two leaders of one term apart. */
+ * In Raft a leader has all committed entries, so a snapshot never lacks any. But a member that was
+ * started from an old copy of its data directory can help to elect a leader that does lack some.
+ * Such a member can even vote twice in one term. So the history has a checksum of each term's first
+ * entry, which tells two leaders of the same term apart. */
 #include "term_history.h"
 
 #include "log_writer.h"
@@ -17,19 +18,22 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { TERMS_MAX = 1024 }; /* fewer if their text does not fit into the rows */
+/* The most terms that are remembered. Fewer are stored if their text exceeds TERM_TEXT_MAX. */
+enum { TERMS_MAX = 1024 };
 
 struct term_start {
     raft_term term;
     raft_index first;
-    uint16_t checksum; /* 0: unknown, and the term may begin before `first` */
+    /* A checksum of the term's first entry. 0 means that this entry is unknown, and that the term
+     * may have begun before `first`. */
+    uint16_t checksum;
 };
 
 struct term_history {
-    struct term_start at[TERMS_MAX]; /* oldest first */
+    struct term_start at[TERMS_MAX]; /* The terms in ascending order. */
     uint32_t n;
-    raft_index last; /* the entry up to which it is complete */
-    bool is_dirty;   /* the rows lack a term */
+    raft_index last; /* The history describes the log up to this index. */
+    bool is_dirty;   /* True if a term was added since the history was last stored. */
 };
 
 static void add(struct term_history *h, struct term_start start)
@@ -47,7 +51,8 @@ static raft_term last_term(const struct term_history *h)
     return h->n > 0 ? h->at[h->n - 1].term : 0;
 }
 
-/* Makes `end` the last entry.  A history that does not lead there is forgotten. */
+/* Makes `end` the last entry that the history describes. If the history's last term is not the term
+ * of `end`, some terms are missing. The history then starts afresh at `end`. */
 static void end_at(struct term_history *h, struct raft_position end)
 {
     h->last = end.index;
@@ -57,7 +62,7 @@ static void end_at(struct term_history *h, struct raft_position end)
     add(h, (struct term_start){ end.term, end.index, 0 });
 }
 
-/* ---- text */
+/* ---- the history as text, such as "1 1 a0f3, 3 3 77c1" */
 
 static struct term_history parse(const char *text, struct raft_position end)
 {
@@ -89,7 +94,7 @@ static size_t format_term(const struct term_start *start, const char *before, ch
                             start->first, start->checksum);
 }
 
-/* The newest terms that fit. */
+/* Writes the history to `out`, and leaves out the oldest terms if they do not all fit. */
 static void format(const struct term_history *h, char out[TERM_TEXT_MAX])
 {
     uint32_t oldest = h->n;
@@ -104,14 +109,14 @@ static void format(const struct term_history *h, char out[TERM_TEXT_MAX])
         size += format_term(&h->at[i], i > oldest ? ", " : "", out + size, TERM_TEXT_MAX - size);
 }
 
-/* ---- rows: the text continues in the next row if one is full */
+/* ---- the text in the log's `meta` table, split over several rows if it is long */
 
 static void row_key(char key[META_KEY_MAX], uint32_t i)
 {
     snprintf(key, META_KEY_MAX, i == 0 ? "terms" : "terms.%u", i);
 }
 
-/* Returns their number. */
+/* Splits the text of the history into `rows`, and returns the number of rows. */
 static uint32_t format_rows(const struct term_history *h, struct meta_put rows[TERM_ROWS_MAX])
 {
     char text[TERM_TEXT_MAX];
@@ -124,7 +129,7 @@ static uint32_t format_rows(const struct term_history *h, struct meta_put rows[T
     return n;
 }
 
-/* ---- this node's */
+/* ---- this node's own history */
 
 static struct raft_position position_at(const struct node *node, raft_index index)
 {
@@ -155,9 +160,12 @@ static bool take_checksum(void *arg, raft_index index, struct slice record)
     return false;
 }
 
+/* Adds the terms of the log's entries up to the index `last` to the history `h`. */
 static void extend(struct node *node, struct term_history *h, raft_index last)
 {
-    if (h->last < log_base(node)) /* the Raft core has forgotten terms */
+    /* The Raft core remembers a limited number of terms, so it may no longer know the terms of the
+     * entries that follow the history. */
+    if (h->last < log_base(node))
         end_at(h, position_at(node, log_base(node)));
     while (h->last < last) {
         if (raft_term_at(node->raft, last) == last_term(h)) {
@@ -190,7 +198,7 @@ void term_history_save(struct node *node, raft_index last)
     node->term_history->is_dirty = false;
 }
 
-/* ---- another node's */
+/* ---- the history of a snapshot's sender */
 
 uint32_t term_history_adopt(struct node *node, const char *text, const struct log_job *install,
                             struct meta_put rows[TERM_ROWS_MAX])
@@ -211,7 +219,8 @@ static raft_index term_end(const struct term_history *h, uint32_t i)
     return i + 1 < h->n ? h->at[i + 1].first - 1 : h->last;
 }
 
-/* The last entry that both are known to have; index 0: none. */
+/* Returns the last entry that both histories are known to contain. Its index is 0 if there is
+ * none. */
 static struct raft_position last_shared(const struct term_history *a, const struct term_history *b)
 {
     for (uint32_t i = a->n; i-- > 0;)
@@ -222,8 +231,10 @@ static struct raft_position last_shared(const struct term_history *a, const stru
     return (struct raft_position){ 0 };
 }
 
-/* The state has only committed entries.  Later ones may have been committed, too, because a crash
- * loses the commit index.  Entries after a snapshot that the log continues stay in the log. */
+/* Nothing needs saving if the two histories agree up to the end of this log or of the snapshot. If
+ * they part after this node's commit index, the state is contained in the snapshot, but the later
+ * entries are saved. Those may have been committed too, because a crash loses the commit index. If
+ * the histories part earlier, the state is saved as well. */
 struct set_aside term_history_compare(struct node *node, const char *text,
                                       const struct snapshot_info *snapshot)
 {
