@@ -1,11 +1,15 @@
-/* node.h - the driver: feeds the Raft core, the disks, the peers and the waiting clients.
+/* node.h - one member of a cluster: connects the Raft core with the disks, the peers and the
+ * requests of clients.
  *
- * Owns no thread, socket, file or clock: it is handed stores, a network and the time, so that the
- * simulator runs the same code.  Loop thread only.
+ * A node owns no thread, socket, file or clock.  Its *host* gives it the stores, a network and the
+ * time, so the server and the simulator run the same code.  Call these functions only on the event
+ * loop's thread, unless a comment says otherwise.
  *
- * The runner's duties: call node_run when node_deadline is reached and at the end of every loop
- * iteration in which wake was called; call node_on_storage when a store woke the loop; pass the
- * network's events (node_network_events). */
+ * The host must:
+ *  - call node_run when node_deadline is reached, and at the end of each loop iteration in which
+ *    the node has called `wake`;
+ *  - call node_on_storage when a store has finished a job;
+ *  - pass the network's events to the callbacks of node_network_events. */
 #ifndef HOLDFAST_NODE_H
 #define HOLDFAST_NODE_H
 
@@ -31,110 +35,145 @@ struct node_peer {
 
 struct node_config {
     struct identity identity;
-    char http_addr[ADDRESS_MAX + 1]; /* announced to clients */
-    /* The cluster's initial configuration; a joining node receives it from a member.  A stored
-     * configuration takes precedence, and this one may then be empty. */
+    char http_addr[ADDRESS_MAX + 1]; /* The address to which other members redirect clients. */
+    /* The cluster's initial members.  A joining node has received this list from a member.  Once
+     * the stores contain a configuration, that takes precedence, and this list may be empty. */
     struct node_peer members[MEMBERS_MAX];
     uint32_t n_members;
-    bool bootstraps; /* this node bootstraps the cluster with them; else it joins */
+    /* True if this node founds the cluster together with `members`, false if it joins. */
+    bool bootstraps;
     uint32_t election_min_ms, election_max_ms, heartbeat_ms;
-    uint32_t batch_entries;     /* entries in one append message */
-    uint32_t linger_ms;         /* batching delay for followers that a commit does not need */
-    uint32_t degraded_after_ms; /* symptoms lasting this long mean degraded; 0: never */
-    uint32_t flush_ms;          /* longest time that applied state waits for the state store */
-    uint64_t scrub_ms;          /* time between verifications of the state; 0: none */
-    uint64_t log_keep;          /* applied and flushed entries kept for lagging followers */
-    uint64_t log_keep_bytes;    /* approximate size limit of those entries */
-    uint64_t snapshot_rate;     /* snapshot bytes sent per second; 0: unlimited */
-    uint32_t snapshot_chunk;    /* bytes per request, <= SNAPSHOT_CHUNK_MAX; 0: the default */
-    uint64_t cache_bytes;       /* memory for the write buffer and the pages of its flush */
-    uint64_t history_bytes;     /* as leader, compact so that this many bytes of changes remain */
-    uint64_t history_age_ms;    /* and compact what is older than this; 0: no limit by age */
-    uint64_t quota;             /* bytes of live data, logged while this node leads; 0: none */
-    uint8_t leader_priority;    /* a healthy voter with a higher one takes over */
-    uint64_t protections; /* recorded in the state with each flush; see statemachine_protections */
+    uint32_t batch_entries; /* The most entries in one append message. */
+    /* How long the leader may delay entries for followers that a commit does not need. */
+    uint32_t linger_ms;
+    /* The node counts as degraded once its disk, network or clock has been much worse than a
+     * majority's for this long.  0 turns the check off. */
+    uint32_t degraded_after_ms;
+    uint32_t flush_ms; /* Applied changes are written to the state's file within this time. */
+    uint64_t scrub_ms; /* The interval of checks of the state's file for damage, or 0 for none. */
+    uint64_t log_keep; /* How many old log entries are kept for followers that lag. */
+    uint64_t log_keep_bytes; /* An approximate limit on the size of the `log_keep` entries. */
+    uint64_t snapshot_rate;  /* The most snapshot bytes sent per second, or 0 for no limit. */
+    /* How many bytes of a snapshot are requested at once: at most SNAPSHOT_CHUNK_MAX, or 0 for the
+     * default. */
+    uint32_t snapshot_chunk;
+    /* The memory for changes that are not yet in the state's file (--write-buffer). */
+    uint64_t cache_bytes;
+    /* As leader, the node compacts old revisions so that about this many bytes of them remain. */
+    uint64_t history_bytes;
+    /* As leader, the node also compacts revisions that are older than this.  0 means no limit. */
+    uint64_t history_age_ms;
+    /* The limit on the bytes of current keys and values, or 0 for none.  The leader's value applies
+     * to the whole cluster. */
+    uint64_t quota;
+    uint8_t leader_priority; /* A healthy voter with a higher priority takes over as leader. */
+    /* Whether this node requires client auth and peer TLS, as bits of enum recorded_protection.
+     * They are stored in the state, so that a restored backup is not started without them. */
+    uint64_t protections;
     uint64_t seed;
-    /* Random bytes that become the directory's key if the log has none, as in a memory store. */
+    /* Random bytes that become the data directory's secret key, if the log does not have one
+     * yet. */
     unsigned char secret[DIRECTORY_KEY_SIZE];
     bool pre_vote, check_quorum;
 };
 
-/* Callbacks that the runner provides. */
+/* The callbacks of the program that runs the node: the server or the simulator. */
 struct node_host {
-    uint64_t (*now_ms)(void *arg);  /* monotonic */
-    uint64_t (*now_us)(void *arg);  /* the same clock */
-    uint64_t (*wall_ms)(void *arg); /* for time stamps only: of entries, of the status */
-    void (*wake)(void *arg);        /* call node_run at the end of this loop iteration */
-    /* The cluster refuses this node permanently (wrong cluster, replaced data directory). */
+    /* now_ms and now_us read the same monotonic clock. */
+    uint64_t (*now_ms)(void *arg);
+    uint64_t (*now_us)(void *arg);
+    /* Returns the time since the epoch.  It is used for time stamps, and never for timeouts. */
+    uint64_t (*wall_ms)(void *arg);
+    /* Asks the host to call node_run at the end of this loop iteration. */
+    void (*wake)(void *arg);
+    /* Called if the cluster rejects this node for good, for example because its data directory was
+     * replaced.  The host should stop the node. */
     void (*refused)(void *arg, const char *why);
-    /* This node was removed from the cluster and has recorded that (log meta row `removed`): shut
-     * down cleanly.  Called once.  NULL: `refused` is called instead. */
+    /* Called once when this node was removed from the cluster, and has recorded that on disk.  The
+     * host should shut down cleanly.  If this is NULL, `refused` is called instead. */
     void (*removed)(void *arg, const char *why);
-    /* Stored data is unreadable (ERR_CORRUPT, ERR_IO): stop serving, and check the stores before
-     * the next node_new.  May be NULL. */
+    /* Called with ERR_CORRUPT or ERR_IO if stored data is unreadable.  The host should stop
+     * serving, and check the stores before the next node_new.  May be NULL. */
     void (*damaged)(void *arg, enum err err);
-    /* Whether this CREDENTIAL_ROOT's token is still valid.  NULL: root tokens stay valid. */
+    /* Returns whether the root token that this credential was made from is still valid.  If this is
+     * NULL, root tokens never become invalid. */
     bool (*is_root)(void *arg, const struct credential *credential);
-    /* Decrypts credential->sealed with the stored token that it names; see
-     * admission_unseal.  May be NULL. */
+    /* Decrypts credential->sealed, an encrypted credential, with the stored token that it names.
+     * The server uses admission_unseal.  May be NULL. */
     void (*unseal)(void *arg, struct credential *credential, const struct auth_token *stored);
-    /* A traced write that a follower forwarded has completed.  May be NULL. */
+    /* Called on the leader when a forwarded write with a trace context has completed, so that the
+     * host can record a span.  May be NULL. */
     void (*traced)(void *arg, const struct op *op, uint64_t took_us);
-    /* This node is fenced, because a cluster that has superseded its own has answered at
-     * `raft_addr`.  It keeps running.  node_new calls this if an earlier run was fenced. */
+    /* Called when the node stops serving because a cluster that was recovered or restored from its
+     * own runs at `raft_addr`.  The node keeps running.  node_new also calls this if an earlier
+     * process was stopped from serving in that way. */
     void (*fenced)(void *arg, const char *raft_addr);
     void *arg;
 };
 
 struct node;
 
-/* Reads the stores and starts as a follower; does not block.  ERR_CORRUPT, ERR_IO, ERR_NOT_FOUND
- * (neither the stores nor config list the members), ERR_FOREIGN with details in `message`
- * (STORAGE_MESSAGE_MAX). The stores and the network are borrowed and outlive the node.  If `state`
- * is damaged, the node repairs it from another member; ERR_CORRUPT if it knows none. */
+/* Reads the stores, and starts the node as a follower.  The stores and the network are borrowed,
+ * and must outlive the node.  `snapshots` may be NULL if no snapshots are to be sent or fetched. If
+ * `state` is damaged, the node repairs it from another member.
+ *
+ * On failure, writes an explanation to `message` (STORAGE_MESSAGE_MAX bytes), and returns:
+ *   ERR_CORRUPT, ERR_IO   a store is unreadable, and cannot be repaired from another member
+ *   ERR_NOT_FOUND         neither the stores nor `config` list the members
+ *   ERR_FOREIGN           the stores contain something that this program does not know */
 MUST_CHECK enum err node_new(const struct node_config *config, const struct node_host *host,
                              struct log_store *log, struct state_store *state,
-                             struct snapshot_store *snapshots /* NULL: none are sent or fetched */,
-                             struct network *network, struct node **out, char *message);
-/* Completes every pending op with ERR_SHUTTING_DOWN and its actual outcome.  Close the stores
- * first: their jobs may still point into the node. */
+                             struct snapshot_store *snapshots, struct network *network,
+                             struct node **out, char *message);
+/* Fails every pending request with ERR_SHUTTING_DOWN, and frees the node.  A write that may still
+ * be applied gets the outcome "unknown".  Close the stores first, because their pending jobs point
+ * into the node. */
 void node_free(struct node *node);
 
-/* The network's callbacks, for transport_start. */
+/* Returns the callbacks through which the network reaches this node, for transport_start. */
 struct network_events node_network_events(struct node *node);
 
-/* Called by readers of the state machine that got ERR_CORRUPT or ERR_IO. */
+/* Reports the result of a read of the state.  If `err` is ERR_CORRUPT or ERR_IO, calls the host's
+ * `damaged`.  Ignores any other value. */
 void node_damaged(struct node *node, enum err err);
 
-/* Updates only degraded_after_ms, linger_ms, flush_ms, log_keep, quota, snapshot_rate, cache_bytes,
- * scrub_ms, leader_priority and the history limits. */
+/* Takes new values for the settings that may change while the node runs: degraded_after_ms,
+ * linger_ms, flush_ms, log_keep, quota, snapshot_rate, cache_bytes, scrub_ms, leader_priority,
+ * history_bytes and history_age_ms.  Ignores the other fields of `config`. */
 void node_reconfigure(struct node *node, const struct node_config *config);
 
+/* Does one iteration's work: runs the timers, applies entries, and proposes the collected
+ * writes. */
 void node_run(struct node *node);
-uint64_t node_deadline(const struct node *node); /* on the host's monotonic clock, ms */
-void node_on_storage(struct node *node);         /* a store has completions */
+/* Returns the time of host->now_ms at which node_run must be called if nothing else happens. */
+uint64_t node_deadline(const struct node *node);
+/* Handles the jobs that the stores' threads have finished. */
+void node_on_storage(struct node *node);
 
-/* Stop: transfer leadership, refuse new ops, flush the state.  node_stopped turns true when
- * nothing is left to wait for or `timeout_ms` has passed. */
+/* Begins a shutdown: the node refuses new requests, hands over its leadership and flushes its
+ * state. Keep calling node_run until node_stopped returns true, which it does at the latest after
+ * `timeout_ms`. */
 void node_stop(struct node *node, uint32_t timeout_ms);
 bool node_stopped(const struct node *node);
 
-/* ---- operations (op.h) */
+/* ---- client requests, each of which is a `struct op` (op.h) */
 
-/* Auth is enabled in the applied state: CREDENTIAL_UNCHECKED counts as CREDENTIAL_NONE.  Any thread
- * may ask. */
+/* Whether the applied state requires clients to authenticate.  If so, CREDENTIAL_UNCHECKED counts
+ * as CREDENTIAL_NONE.  May be called from any thread. */
 bool node_auth_enabled(const struct node *node);
-/* The node was restored or recovered, and its new cluster has not served yet. */
+/* Whether the node's data comes from `holdfast restore` or `recover`, and its new cluster has not
+ * begun to serve yet. */
 bool node_has_adopted_state(const struct node *node);
 
-/* The time that a request may need with the disks and links as they were last measured.  Any thread
- * may ask. */
+/* Returns how long a request may need with the measured latencies of the cluster's disks and links.
+ * May be called from any thread. */
 uint32_t node_request_timeout_ms(const struct node *node);
 
-/* Clears the op's previous result, and takes the op until `done`. */
+/* Starts a request, after clearing the op's previous result.  The node owns the op until it calls
+ * op->done, which may happen before this function returns. */
 void node_submit(struct node *node, struct op *op);
 
-/* For tests, which compare the state with what ops return. */
+/* Only for tests, which compare the state with the results of requests. */
 struct statemachine *node_statemachine(struct node *node);
 
 /* ---- status and statistics */
@@ -143,202 +182,256 @@ struct node_status {
     raft_id id, leader, vote;
     enum raft_role role;
     raft_term term;
-    raft_index commit, applied, first, last, durable; /* durable: applied and in the state store */
+    raft_index commit, applied, first, last;
+    raft_index durable; /* The last applied entry whose changes are in the state's file. */
     uint64_t revision, keys;
-    uint64_t timeline;    /* statemachine_timeline */
-    bool catching_up;     /* since its start.  Its state may be older than one that it has shown, so
-                           * clients see it only with CONSISTENCY_STALE */
-    uint64_t compacted;   /* statemachine_compacted */
-    bool compacted_early; /* recently, as leader, because space was short */
-    uint64_t digest;      /* of the state after the applied entry */
+    /* Identifies this cluster's sequence of revisions.  A cluster that is rebuilt from nothing uses
+     * the same revision numbers again, with another value here. */
+    uint64_t timeline;
+    /* True until the node has applied what was committed before its start.  Its state may be older
+     * than one that clients have seen, so only reads with CONSISTENCY_STALE use that state. */
+    bool catching_up;
+    uint64_t compacted; /* Revisions before this one can no longer be read. */
+    /* True if this node, as leader, has recently compacted old revisions for lack of space. */
+    bool compacted_early;
+    uint64_t digest; /* A hash of the whole state after the entry `applied`. */
     enum state_divergence divergence;
-    bool repairing;   /* its state was damaged; it serves no clients until it has a new
-                       * one and has caught up */
-    bool stateless;   /* it is repairing, and has no new state yet */
-    uint64_t repairs; /* completed, since the data directory was made */
-    bool repaired;    /* since this node was started */
+    /* True if the state was damaged.  The node serves no clients until it has fetched a new state
+     * and has caught up. */
+    bool repairing;
+    bool stateless;   /* True during a repair, until the new state is installed. */
+    uint64_t repairs; /* The number of completed repairs since the data directory was created. */
+    bool repaired;    /* True if a repair has been completed since this process started. */
     bool scrubbing;
-    uint64_t scrubbed_ms; /* wall clock at the end of the last scrub; 0: none since startup */
+    /* The wall-clock time at which the last check of the state for damage ended, or 0 if none has
+     * since this process started. */
+    uint64_t scrubbed_ms;
     bool defragmenting;
-    uint64_t last_backup_ms;           /* statemachine_last_backup_ms */
-    uint64_t file_bytes, unused_bytes; /* of log and state: on the disk, and in free pages */
-    bool importing;                    /* statemachine_is_importing */
-    bool split;                        /* see node_cluster.other */
-    bool has_identities;               /* roles or tokens */
+    uint64_t last_backup_ms; /* The wall-clock time of the last verified backup, or 0. */
+    uint64_t file_bytes;     /* The combined size of the log's and the state's files. */
+    uint64_t unused_bytes;   /* The part of `file_bytes` that consists of free pages. */
+    bool importing;          /* True while an import from etcd is in progress. */
+    /* True if a second cluster claims members of this one.  struct node_cluster has the details. */
+    bool split;
+    bool has_identities; /* True if the state contains any role or token. */
     bool auth_enabled;
-    uint64_t wall_ms;           /* this node's wall clock */
-    uint64_t clock_ms;          /* base for a token's `expires_ms`: the later of wall_ms and the
-                                 * state's clock */
-    uint32_t heartbeat_ms;      /* heartbeat interval of an idle leader */
-    uint64_t leader_silence_ms; /* since the leader's last message; 0 on the leader */
-    uint64_t election_due_ms;   /* without a leader: time left for an ordinary election; or 0 */
-    uint64_t log_write_us;      /* smoothed latency of log writes; 0: no recent writes */
-    uint8_t degraded;           /* bits by enum degradation */
-    uint64_t majority_round_trip_us; /* 0: not known */
-    int64_t clock_ahead_ms;          /* relative to the clocks of a majority */
+    uint64_t wall_ms;
+    /* The time from which a new token's expiry is counted: `wall_ms`, or the time stamp of the last
+     * applied entry if that is later. */
+    uint64_t clock_ms;
+    uint32_t heartbeat_ms;
+    /* The time since the leader's last message.  It is 0 on the leader, and UINT64_MAX if no leader
+     * has been heard yet. */
+    uint64_t leader_silence_ms;
+    /* After the loss of a leader, how much longer an ordinary election may take.  0 if there is a
+     * leader, or if the election is overdue. */
+    uint64_t election_due_ms;
+    uint64_t log_write_us; /* The average duration of a log write, or 0 if none was recent. */
+    /* Which of this node's disk, network and clock are much worse than a majority's.  The mask has
+     * a bit for each enum degradation. */
+    uint8_t degraded;
+    /* The round-trip time within which this node reaches a majority, or 0 if that is unknown. */
+    uint64_t majority_round_trip_us;
+    int64_t clock_ahead_ms; /* How far this node's wall clock is ahead of a majority's clocks. */
     bool disk_stalled, stopping, no_space;
-    long pinned_by;                  /* the process whose pinned pages cause no_space; else 0 */
-    bool space_low;                  /* the disk or the quota will soon refuse writes */
-    enum shortage shortage;          /* what is short, with no_space or space_low */
-    bool near_quota;                 /* the quota comes first */
-    uint64_t data_bytes;             /* live keys and values, as the quota counts them */
-    uint64_t history_bytes;          /* of the changes after the compaction revision */
-    uint64_t reusable_bytes;         /* allocated for the state, and not in use */
-    uint64_t free_bytes;             /* for new data on this node, in that file and on its disk */
-    bool snapshot_too_large;         /* it needs one, and has no space for it */
-    uint64_t largest_snapshot_bytes; /* the largest one that it could store */
-    bool at_quota;                   /* the quota is reached */
-    uint64_t quota;                  /* 0: no quota */
-    bool fetching;                   /* a snapshot; progress is in the next two */
+    /* If space has run out because another process keeps old pages of the state in use, this is the
+     * id of that process.  Otherwise 0. */
+    long pinned_by;
+    bool space_low; /* True if the disk or the quota will soon refuse writes. */
+    enum shortage
+        shortage;        /* Which resource is running out, if `no_space` or `space_low` is set. */
+    bool near_quota;     /* True if the quota is nearly used up, and ends before the disk does. */
+    uint64_t data_bytes; /* The size of the current keys and values, which the quota limits. */
+    uint64_t history_bytes;  /* The size of the changes after the revision `compacted`. */
+    uint64_t reusable_bytes; /* Disk space that the state's file owns, and does not use. */
+    uint64_t free_bytes;     /* The space for new data, in the state's file and on its disk. */
+    bool snapshot_too_large; /* True if the node needs a snapshot, and has no space for it. */
+    uint64_t largest_snapshot_bytes; /* The largest snapshot that would fit on this node's disk. */
+    bool at_quota;
+    uint64_t quota; /* The limit on `data_bytes`, or 0 if there is none. */
+    /* True while the node downloads a snapshot, of which it has `fetch_bytes` out of
+     * `fetch_size`. */
+    bool fetching;
     uint64_t fetch_bytes, fetch_size;
-    raft_index unknown_entry;   /* the leader has sent this, and it needs a newer program; or 0 */
-    uint16_t cluster_version;   /* of the current configuration (wire.h) */
-    bool bootstrapping;         /* waits for all initial members to start */
-    bool voter, learner;        /* in the active configuration; neither: not a member (yet) */
-    bool witness;               /* `last` is its mark */
-    uint64_t fewer_copies_ms;   /* for so long a witness has stood in for a node; 0: it does not */
-    bool bypassed;              /* it stands in for this node, which is therefore not ready */
-    raft_index refused_by_mark; /* no leader, and the witness's mark at this index is ahead; or 0 */
-    char waits_for[128];        /* then: the silent voters with data, separated by commas */
-    raft_index leader_commit;   /* as last reported by the leader; 0: never */
-    char leader_http[ADDRESS_MAX + 1]; /* "" if not known */
-    struct obstacles obstacles;        /* why this node cannot serve clients now */
+    /* The index of an entry from the leader that needs a newer version of this program, or 0. */
+    raft_index unknown_entry;
+    uint16_t cluster_version; /* The feature level that all members use (cluster_version.h). */
+    bool bootstrapping;       /* True while a new cluster waits for all its initial members. */
+    bool voter, learner;      /* Both are false if the current configuration lacks this node. */
+    /* True if this node votes, but stores no data.  It has no log, and `last` is the newest entry
+     * that a leader has told it of. */
+    bool witness;
+    /* For how long a witness has stood in for a missing node, so that new entries have fewer copies
+     * than usual.  0 if all copies are being made. */
+    uint64_t fewer_copies_ms;
+    /* True if the leader commits with the witness instead of this node, which is then not ready. */
+    bool bypassed;
+    /* If this node cannot be elected because the witness knows of an entry that it lacks, and no
+     * other voter is available, this is the index of that entry.  Otherwise 0. */
+    raft_index refused_by_mark;
+    /* If `refused_by_mark` is set, the names of the unavailable voters that may have the missing
+     * entry, separated by commas. */
+    char waits_for[128];
+    raft_index leader_commit; /* The commit index that the leader has last reported, or 0. */
+    char leader_http[ADDRESS_MAX + 1]; /* The leader's client address, or "" if it is unknown. */
+    struct obstacles obstacles;        /* The reasons why this node cannot serve clients now. */
 };
 void node_status(const struct node *node, struct node_status *out);
 
-/* Whether its revision and its number of keys mean anything. */
+/* Whether `revision` and `keys` may be shown.  They are outdated on a node that is catching up, and
+ * meaningless on a witness. */
 static inline bool node_status_has_revision(const struct node_status *status)
 {
     return !status->catching_up && !status->witness;
 }
 
+/* The counters start at 0 with each process. */
 struct node_stats {
     uint64_t elections_started, terms_led, step_downs, leader_changes;
-    uint64_t leaders_seen;     /* changes other than the loss of a leader */
-    uint64_t proposals_failed; /* by a timeout, by overload or for lack of a leader */
+    uint64_t leaders_seen;     /* Counts like `leader_changes`, but not the losses of a leader. */
+    uint64_t proposals_failed; /* Writes that failed by a timeout, overload or lack of a leader. */
     uint64_t msgs_in[RAFT_MSG_TYPES], msgs_out[RAFT_MSG_TYPES];
     uint64_t proposals, proposal_batches, reads, read_rounds, forwarded_out, forwarded_in;
     uint64_t applied_entries, flushes, digests_agreed;
-    uint64_t compactions; /* writes that dropped entries */
+    uint64_t compactions; /* The number of log writes that have dropped old entries. */
     uint64_t snapshot_copies, snapshots_sent, snapshot_chunks_out, snapshot_bytes_out;
     uint64_t snapshots_installed, snapshots_resumed, snapshots_damaged;
     uint64_t snapshot_chunks_in, snapshot_chunks_repeated, snapshot_bytes_in;
-    uint64_t snapshot_ms; /* total time from requesting snapshots to having installed them */
+    uint64_t snapshot_ms; /* The total time from requesting snapshots to having installed them. */
     uint64_t scrubs, defrags;
-    uint64_t backups, backup_bytes; /* snapshots made for clients, and bytes read */
-    /* Write latency on the leader, in microseconds: until proposed, then until committed, then
-     * until answered. */
+    uint64_t backups, backup_bytes;
+    /* The three stages of a write on the leader: from its arrival until it is proposed, from then
+     * until it is committed, and from then until it is answered. */
     struct histogram queue_us, replicate_us, answer_us;
-    struct histogram batch_entries; /* in one proposal */
-    struct histogram log_us;        /* on each node: entries handed to the log until they are
-                                     * durable */
-    struct histogram flush_us, round_trip_us; /* of the state; of probes */
+    struct histogram batch_entries; /* How many writes the leader proposes together. */
+    struct histogram log_us;        /* How long this node's log takes to make entries durable. */
+    struct histogram flush_us;      /* How long a write to the state's file takes. */
+    struct histogram round_trip_us; /* How long peers take to answer status reports. */
     uint64_t degraded_handovers, watches, leases, leased_keys, leases_expired;
-    uint64_t history_revisions, history_bytes; /* after the compaction revision */
+    /* The number and the size of the past revisions that have not been compacted. */
+    uint64_t history_revisions, history_bytes;
     uint64_t proposals_waiting, proposals_waiting_bytes, reads_waiting, pending_bytes;
     uint64_t idempotency_keys;
-    uint64_t page_wait_us, pause_us; /* of the loop so far; the pause that it announces now */
+    uint64_t page_wait_us; /* The total time that the event loop has waited for reads from disk. */
+    /* For how long the node currently warns its peers that it may block on reads from disk. */
+    uint64_t pause_us;
     struct log_stats log;
     struct state_stats state;
 };
 void node_stats(struct node *node, struct node_stats *out);
 
-/* This node's view of a member.  Name and addresses are empty until announced. */
+/* What this node knows about a member.  `name` and `http_addr` are empty until the member has
+ * published them in the log. */
 struct node_member {
     raft_id id;
     bool witness;
-    bool can_lead;    /* a voter with data that is healthy enough to take over now */
-    uint8_t priority; /* as last reported */
+    bool can_lead;    /* True for a voter with data that is healthy enough to take over now. */
+    uint8_t priority; /* The --leader-priority in the member's last status report. */
     bool voter;
-    bool leaving;            /* removed by the change in progress */
-    bool stays;              /* a learner that is not made a voter */
-    raft_id replaces;        /* the member removed when this learner is promoted; 0: none */
-    uint64_t silence_ms;     /* since its last message; UINT64_MAX: never; 0: this node */
-    uint64_t acknowledge_us; /* on the leader: how long it takes to acknowledge entries, smoothed;
-                                0: not known */
-    bool is_measured;        /* it answers probes, or is this node; else these are 0: */
-    uint32_t round_trip_us;  /* from this node */
-    int64_t clock_ahead_ms;  /* relative to this node's clock */
+    bool leaving;     /* True if the membership change in progress removes this member. */
+    bool stays;       /* True for a learner that is never promoted automatically. */
+    raft_id replaces; /* The member that is removed when this learner is promoted, or 0. */
+    /* The time since the member's last message.  It is UINT64_MAX if none has arrived, and 0 for
+     * this node itself. */
+    uint64_t silence_ms;
+    /* On the leader, the average time until the member acknowledges entries, or 0 if unknown. */
+    uint64_t acknowledge_us;
+    /* True if the member answers status reports, or is this node.  Otherwise the next three fields
+     * are 0. */
+    bool is_measured;
+    uint32_t round_trip_us; /* The round-trip time between this node and the member. */
+    int64_t clock_ahead_ms; /* How far the member's wall clock is ahead of this node's. */
     struct measurements measured;
-    uint64_t probes_unanswered; /* while it was silent */
-    bool receiving;             /* a large message from it is arriving */
-    bool blocked, narrow;       /* the link to it (struct link_status) */
-    struct link_failure link;   /* why this node cannot connect to it */
+    uint64_t probes_unanswered; /* Counts the status reports sent while the member was silent. */
+    bool receiving;             /* True while a large message from the member is arriving. */
+    bool blocked;             /* True if small messages reach the member, but large ones do not. */
+    bool narrow;              /* True if messages reach the member only in small packets. */
+    struct link_failure link; /* Why this node cannot connect to the member, if it cannot. */
     char name[NODE_NAME_MAX + 1];
     char raft_addr[ADDRESS_MAX + 1], http_addr[ADDRESS_MAX + 1];
 };
+/* Fills `out`, which has room for MEMBERS_MAX elements, with the members of the current
+ * configuration.  Returns their number. */
+uint32_t node_members(const struct node *node, struct node_member *out);
 
-/* A copy of the whole state that is under way. */
+/* The progress of a snapshot, a backup or a defragmentation, each of which copies the whole
+ * state. */
 struct node_transfer {
     enum { TRANSFER_FETCH, TRANSFER_DEFRAG, TRANSFER_SEND, TRANSFER_BACKUP } kind;
-    raft_id to; /* TRANSFER_SEND */
+    raft_id to; /* The follower that receives the snapshot, for TRANSFER_SEND. */
     struct task_progress progress;
 };
-enum { NODE_TRANSFERS_MAX = 8 }; /* further backups are not listed */
-uint32_t node_members(const struct node *node, struct node_member *out /* MEMBERS_MAX */);
+enum { NODE_TRANSFERS_MAX = 8 }; /* The status lists at most this many, and omits the rest. */
 
 enum { NODE_LOG_TERMS_MAX = 16 };
 
-/* A second cluster that claims a member of this one, after `holdfast recover` or `restore`. */
+/* A second cluster that shares a member's address with this one, because `holdfast recover` or
+ * `restore` has made one of the two clusters from the other. */
 struct other_cluster {
-    char raft_addr[ADDRESS_MAX + 1]; /* of one of its nodes; "": there is none */
-    bool is_newer;                   /* it has superseded this cluster */
+    char raft_addr[ADDRESS_MAX + 1]; /* One of its nodes, or "" if there is no such cluster. */
+    bool is_newer;                   /* True if the other cluster was made from this one. */
 };
 
-/* A member of an earlier cluster that finds another cluster, its rival, at a voter's address
- * (src/node/membership/survivors.h). */
+/* A *survivor* is a node that still has the data of an earlier cluster, and finds that a different
+ * cluster, the *rival*, now runs at the address of one of its voters.  This happens, for example,
+ * if the other members have lost their disks (src/node/membership/survivors.h). */
 enum { SURVIVOR_PATH_MAX = 255 };
 struct survivor {
     char name[NODE_NAME_MAX + 1], raft_addr[ADDRESS_MAX + 1];
-    char data_dir[SURVIVOR_PATH_MAX + 1]; /* its own directory; "": it has none, or a longer path */
-    struct raft_position last;            /* the end of its log */
+    /* The path of the node's data directory, or "" if it has none or the path does not fit. */
+    char data_dir[SURVIVOR_PATH_MAX + 1];
+    struct raft_position last; /* The last entry of the node's log. */
     bool witness, has_leader;
-    char rival_addr[ADDRESS_MAX + 1]; /* where it has found the rival last */
-    bool rival_has_leader;            /* else the rival was restored, and has not formed yet */
+    char rival_addr[ADDRESS_MAX + 1]; /* Where the node has last found the other cluster. */
+    /* False if the other cluster was restored from a backup, and still waits for its members. */
+    bool rival_has_leader;
 };
 
-/* What the node at `raft_addr` says about itself. */
+/* What the process at `raft_addr` has answered when it was asked for its identity. */
 struct occupant {
     const char *raft_addr;
     uint64_t cluster;
     raft_id id;
     raft_incarnation incarnation;
     bool bootstrapping, has_leader;
-    bool has_lineage; /* its cluster was recovered or restored */
+    bool has_lineage; /* True if its cluster was made by `holdfast recover` or `restore`. */
 };
-/* Whether the occupant shows that this node is a survivor.  If so, `out` describes this node,
- * except for its data_dir. */
+/* Whether `occupant` belongs to a different cluster that has taken over the address of one of this
+ * node's voters.  If so, fills `out` with a description of this node, except for `data_dir`. */
 bool node_is_displaced(const struct node *node, const struct occupant *occupant,
                        struct survivor *out);
-/* Lists a survivor, this node or another, in the node's status for at most ten seconds. */
+/* Records that `survivor`, which is this node or another, has the data of an earlier cluster.  The
+ * status lists it for at most ten seconds, unless the call is repeated. */
 void node_note_survivor(struct node *node, const struct survivor *survivor);
 
-/* The cluster, as an op returns it. */
+/* What this node knows about the cluster.  A request gets it by setting op->cluster. */
 struct node_cluster {
     uint32_t n;
     struct node_member at[MEMBERS_MAX];
-    bool knows_first; /* `first` holds the initial configuration */
+    bool knows_first; /* True if `first` holds the cluster's initial configuration. */
     struct configuration first;
     struct other_cluster other;
     uint32_t n_survivors;
     struct survivor survivors[MEMBERS_MAX];
-    raft_term last_term; /* of the last entry in this node's log, even if that is compacted */
+    raft_term last_term; /* The term of this node's last entry, even if that entry is compacted. */
     uint32_t n_transfers;
     struct node_transfer transfers[NODE_TRANSFERS_MAX];
     uint32_t n_log_terms;
-    struct raft_run log_terms[NODE_LOG_TERMS_MAX]; /* of this node's log, newest first */
+    /* The latest terms in this node's log, each with its first index, newest first. */
+    struct raft_run log_terms[NODE_LOG_TERMS_MAX];
 };
-/* The address of a node, member or not; NULL if unknown. */
+/* Returns the raft address of another node, member or not, or NULL if that node is unknown. */
 const char *node_address(const struct node *node, raft_id id);
-/* The member `id` has reported this address, outside the peer links.  They check its identity when
- * they connect there. */
+/* Tells the node that the member `id` was found at a new address, by other means than a message of
+ * that member.  The transport checks the member's identity when it connects there. */
 void node_member_moved(struct node *node, raft_id id, const char *raft_addr);
-/* Another member lists this one.  If it is in no configuration here, it is greeted: it may lead. */
+/* Tells the node that another member lists the node `id`.  If this node does not know `id` as a
+ * member, it makes contact, because `id` may have joined meanwhile and may now be the leader. */
 void node_greet_if_unknown(struct node *node, raft_id id, const char *raft_addr);
 
 const struct identity *node_identity(const struct node *node);
 
-/* For verifier_init (verify.h): checks that a node could use the state. */
+/* Pass this to verifier_init (verify.h), so that it checks that a node could load the state. */
 extern const struct state_checks node_state_checks;
 
 #endif

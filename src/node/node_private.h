@@ -1,19 +1,20 @@
-/* node_private.h - the state that the modules of src/node share.
+/* node_private.h - `struct node`, the state that the modules of src/node share.
  *
- * Each module has a header with its contract and private state, to which struct node holds a
- * pointer.  Dependencies go downwards:
+ * Each module has a header with its contract, and keeps its private state behind a pointer in
+ * struct node.  A module calls only modules that are further down in this list:
  *
  *   node.c        startup, loop iterations and shutdown; passes events between the modules
- *   inbox.c       dispatches frames from peers
+ *   inbox.c       dispatches the messages of other nodes
  *   requests/     client requests: authorization, writes, reads, leases, watches
  *   membership/   configurations, learner promotion, peer identity
  *   snapshot/     sends and fetches snapshots; backups; defragmentation
- *   health/       full disks, diverged data, degraded nodes, measured latencies, scrubs, repairs
+ *   health/       diverged data, degraded nodes, measured latencies, scrubs, repairs
  *   replication/  steps the Raft core; writes, applies and compacts the log
  *   peers.c       the table of other nodes
  *
- * The lower modules also read membership/configs.h and health/space.h.  Numbers such as (B37)
- * and (I9) refer to the lists in docs/internals/TESTING.md. */
+ * As exceptions, any module may read the configurations and the free disk space, and may ask
+ * modes.h what the node is allowed to do.  Only the event loop's thread uses struct node, apart
+ * from its atomic fields.  Times are on the monotonic clock. */
 #ifndef NODE_NODE_PRIVATE_H
 #define NODE_NODE_PRIVATE_H
 
@@ -35,92 +36,146 @@
 struct configs;
 struct peer;
 
+/* The budget of processor time for one loop iteration, in units of about 50 ns
+ * (docs/internals/WORK.md). */
 enum { WORK_PER_ITERATION = 8 * WORK_SLICE };
-enum { ITERATION_WAIT_US_MAX = 10 * 1000 }; /* for the pages of one store; then its reads yield */
+/* Once an iteration has waited this long for reads of the log, or of the state, further reads of
+ * that store are put off to the next iteration. */
+enum { ITERATION_WAIT_US_MAX = 10 * 1000 };
 
 struct node {
     struct node_config config;
     struct node_host host;
     struct log_store *log;
     struct state_store *state;
-    struct snapshot_store *snapshots; /* or NULL */
+    struct snapshot_store *snapshots; /* NULL if this node neither sends nor fetches snapshots. */
     struct network *network;
-    atomic_bool auth_enabled; /* the state's, for other threads */
     struct statemachine *sm;
     struct raft *raft;
-    uint64_t now_ms;            /* when the latest iteration began */
-    uint64_t work;              /* what the running task has left of its share */
-    uint64_t past_lookups_work; /* spent in this iteration outside the shares (queries.c) */
-    uint64_t work_done;         /* by all iterations so far; tests/work compares it with time */
+    struct mode_flags modes;
 
-    /* the Raft core's state after the last step */
+    /* A copy of the applied state's auth setting, which other threads may read. */
+    atomic_bool auth_enabled;
+    /* How long a request may need with the measured latencies.  Other threads may read this. */
+    atomic_uint request_timeout_ms;
+
+    /* ---- the current iteration of the event loop */
+
+    uint64_t now_ms; /* The time at which the iteration began. */
+    /* The processor time that the running task may still spend in this iteration, in units of about
+     * 50 ns.  node_run sets it before each task that has a budget. */
+    uint64_t work;
+    /* The processor time, in the units of `work`, that small reads of old revisions have spent in
+     * this iteration.  They run as they arrive, outside any task, so queries.c limits them. */
+    uint64_t past_lookups_work;
+    /* The sum of the `work` that all iterations have spent.  tests/work compares it with the real
+     * processor time. */
+    uint64_t work_done;
+    /* Each store's total time of waiting for the disk, as of the start of this iteration. */
+    uint64_t state_waited_us, log_waited_us;
+
+    /* ---- Raft, as of the last step of the core */
+
     raft_term term;
-    raft_id leader, vote;
+    raft_id leader; /* 0 if no leader is known. */
+    raft_id vote;
     enum raft_role role;
     raft_index commit;
-    raft_index catch_up_index; /* first commit index that a quorum confirmed since startup;
-                                * UINT64_MAX: none yet */
-    uint64_t fewer_copies_ms;  /* since when (raft_update); 0: not now */
-    raft_term pinned_term;     /* an operator has chosen this node to lead that term */
-    raft_term boot_term;       /* the term at startup */
-    raft_term led_term;        /* the last term in which this node has timed leases, */
-    uint64_t led_since_ms;     /* since when, */
-    raft_index led_index;      /* and its last entry at that time */
+    raft_term boot_term; /* The term that this process found in the log at its start. */
+    /* An operator has chosen this node to lead this term, so --leader-priority is ignored in it. */
+    raft_term pinned_term;
+    /* The time since which a witness has stood in for a missing node, so that new entries have
+     * fewer copies than usual.  0 if all copies are being made. */
+    uint64_t fewer_copies_ms;
 
-    /* the log's state (log_writer.c) */
-    raft_index durable;         /* entries up to here are durable, with no truncation pending */
-    raft_ticket durable_ticket; /* the newest write that is durable */
-    uint32_t n_log_writes;      /* unfinished, <= LOG_WRITES_MAX */
+    /* ---- what this node knows of the leader */
 
-    /* latency.c */
-    atomic_uint request_timeout_ms; /* node_request_timeout_ms */
-
-    uint8_t symptoms, degraded; /* health_probes.c; bits by enum degradation: now; lasting */
-    enum health best_health;    /* probation.c: the best that this node may report */
-
-    /* Called during a step, so it must not start another.  `new_leader`: the leader or the term
-     * changed, or the leader was lost. */
-    void (*on_step)(struct node *node, const struct raft_update *update, bool new_leader);
-    void (*complete)(struct node *node, struct op *op); /* an op whose results are set */
-    /* reads_submit_admission: this node has applied all that was committed when the op came. */
-    void (*on_admission)(struct node *node, struct op *op);
-
-    struct mode_flags modes;
-    bool apply_waits;      /* the next committed entry does not fit into the state's file */
-    uint64_t next_request; /* next request id; unique within this process */
-
-    /* An entry that this program does not know, and its sender (inbox.c); index 0: none. */
+    raft_index leader_commit;   /* The commit index in the leader's last heartbeat or append. */
+    uint64_t leader_contact_ms; /* The time of the last heartbeat or append, or 0 if none came. */
+    uint64_t leader_lost_ms; /* The time at which `leader` last became 0, or 0 if it never did. */
+    /* The first commit index that a quorum has confirmed since this process started, or UINT64_MAX
+     * until then.  The node is catching up until it has applied that index. */
+    raft_index catch_up_index;
+    /* The applied state contains every write that the cluster committed before this time.  0 if no
+     * such time is known.  Set by reads.c. */
+    uint64_t fresh_ms;
+    /* An entry that this node lacked when it last asked for a snapshot.  Once that entry is
+     * applied, the snapshot is no longer needed. */
+    raft_index missed_index;
+    /* An entry that this version of the program cannot apply, and the leader that sent it in
+     * `term`. `index` is 0 if there is no such entry.  Set by inbox.c. */
     struct {
         raft_index index;
         raft_id leader;
         raft_term term;
     } unknown;
 
-    /* A snapshot or a defragmentation waits until the state store has these (node_demand_flush). */
+    /* ---- writing and applying the log */
+
+    /* The entries up to this index are on disk, and no pending write replaces any of them. */
+    raft_index durable;
+    /* The Raft core numbers its log writes with tickets.  All writes up to this one are on disk. */
+    raft_ticket durable_ticket;
+    uint32_t n_log_writes; /* How many of the Raft core's log writes are pending. */
+    /* True if the next committed entry cannot be applied, because the state's file lacks space. */
+    bool apply_waits;
+    /* The time at which this node learned that the entries that it is applying are committed. */
+    uint64_t committed_us;
+    /* A snapshot or a defragmentation waits until the state's file contains the entries up to this
+     * index.  Set by node_demand_flush. */
     raft_index demanded_index;
+    /* A caller of node_demand_flush waits until the state's file is rid of the old versions that a
+     * compaction at this revision has dropped. */
     uint64_t demanded_sweep;
 
-    struct peer *peers; /* the others */
+    /* ---- this node's health */
+
+    /* Which of disk, network and clock were much worse than a majority's at the last check.  The
+     * mask has a bit for each enum degradation.  Set by health_probes.c. */
+    uint8_t symptoms;
+    /* The bits of `symptoms` that have lasted for --degraded-after, and have not recovered yet. */
+    uint8_t degraded;
+    /* The node reports no better health than this, so that it does not take the leadership back too
+     * soon after a fault.  Set by probation.c. */
+    enum health best_health;
+
+    /* ---- the other nodes (peers.h) */
+
+    struct peer *peers;
     uint32_t n_peers;
-    raft_id current_sender; /* sender of the frames being processed; must not be evicted */
+    /* The peer whose messages are being handled, or 0.  It must not be evicted from `peers`. */
+    raft_id current_sender;
+    /* The time of the last logged error about a node that is not in `peers`, to limit their
+     * rate. */
     uint64_t non_member_logged_ms;
-    raft_index missed_index;    /* what it lacked when it last wanted a snapshot */
-    raft_index leader_commit;   /* as last reported by the leader */
-    uint64_t leader_contact_ms; /* when that was; 0: never */
-    uint64_t leader_lost_ms;    /* when `leader` last became 0; 0: never */
+    /* The counter from which requests to peers get their ids.  No id repeats in this process. */
+    uint64_t next_request;
 
-    /* The applied state holds all that was committed anywhere before this time (reads.c).
-     * 0: no such time is known. */
-    uint64_t fresh_ms;
+    /* ---- pending client requests */
 
-    /* requests of clients */
     uint64_t n_writes, writes_bytes, n_reads;
-    uint64_t state_waited_us, log_waited_us; /* the stores' waited_us when this iteration began */
-    uint64_t committed_us; /* when this node learned that what it applies now is committed */
-    struct op_list infos, changes;
+    struct op_list infos;   /* Requests for the leader's description of the cluster (OP_INFO). */
+    struct op_list changes; /* Requests to change the members or the leader (OP_CHANGE). */
     uint32_t n_changes;
 
-    /* private state of the modules */
+    /* The last term in which this node, as leader, has run the timers of leases (leases.c). */
+    raft_term led_term;
+    uint64_t led_since_ms; /* The time at which the lease timers of `led_term` began. */
+    raft_index led_index;  /* The last index of the log at `led_since_ms`. */
+
+    /* ---- calls from the modules up to node.c, which avoid circular dependencies */
+
+    /* Called at the end of each step of the Raft core, and must not start another step.
+     * `new_leader` is true if the leader or the term has changed, or if the leader was lost. */
+    void (*on_step)(struct node *node, const struct raft_update *update, bool new_leader);
+    /* Returns a finished request to its submitter.  Modules call it through node_complete. */
+    void (*complete)(struct node *node, struct op *op);
+    /* Continues a request that was passed to reads_submit_admission.  By now this node has applied
+     * every entry that was committed when the request arrived. */
+    void (*on_admission)(struct node *node, struct op *op);
+
+    /* ---- the private state of each module, which node.c frees */
+
     struct core *core;
     struct log_writer *log_writer;
     struct outbox *outbox;
@@ -171,24 +226,27 @@ static inline uint64_t node_now_us(const struct node *node)
     return node->host.now_us(node->host.arg);
 }
 
+/* Returns the time `ms` milliseconds before now, or 0 if the clock has not run for that long. */
 static inline uint64_t node_ms_ago(const struct node *node, uint64_t ms)
 {
     return excess(node_now(node), ms);
 }
 
-/* Another loop iteration is needed (node_run). */
+/* Asks the event loop to call node_run soon, even if no event arrives. */
 static inline void node_wake(const struct node *node)
 {
     node->host.wake(node->host.arg);
 }
 
+/* Ends a request with the result `err`.  Its submitter may free the op during this call. */
 static inline void node_complete(struct node *node, struct op *op, enum err err)
 {
     op->err = err;
     node->complete(node, op);
 }
 
-/* Pays for the running task's next step.  False: the step must wait for the next iteration. */
+/* Subtracts the processor time `work` from the running task's budget for this iteration.  Returns
+ * false if the budget is used up.  The task must then stop, and another iteration follows. */
 static inline bool node_spend(struct node *node, uint64_t work)
 {
     node->work = excess(node->work, work);

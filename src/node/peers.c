@@ -111,12 +111,12 @@ bool peers_fence_stops(const struct node *node, const struct frame *frame)
     return node->modes.fenced && frame->type != FRAME_REPORT && frame->type != FRAME_REPORT_REPLY;
 }
 
-void peers_send(struct node *node, raft_id to, enum lane lane, bool answer,
+void peers_send(struct node *node, raft_id to, enum lane lane, bool urgent,
                 const struct frame *frame)
 {
     if (peers_fence_stops(node, frame))
         return;
-    node->network->ops->send(node->network, to, lane, answer, frame_encode(frame));
+    node->network->ops->send(node->network, to, lane, urgent, frame_encode(frame));
 }
 
 struct link_status peers_link_status(const struct node *node, raft_id id)

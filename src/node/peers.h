@@ -1,12 +1,12 @@
-/* peers.h - the other nodes: members, and non-members with recent contact.  Holds their addresses
- * and each module's per-peer state.
+/* peers.h - the table of other nodes: the members, and non-members that were recently in contact.
+ * It holds their addresses, and what each module remembers about each of them.
  *
- * A peer is added by a configuration or by its first message:
+ * A peer is added when a configuration lists it, or when its first message arrives.  For example:
  *
  *   id  member  last_ms
- *   A   yes     -         a voter or learner: never evicted
- *   B   no      10 s ago  was removed, or is in a configuration that has not arrived yet
- *   C   no      60 s ago  dropped by the next peers_expire */
+ *   A   yes     -         a voter or learner, which is never evicted
+ *   B   no      10 s ago  was removed, or is in a configuration that has not arrived here yet
+ *   C   no      60 s ago  is dropped by the next peers_expire */
 #ifndef NODE_PEERS_H
 #define NODE_PEERS_H
 
@@ -17,115 +17,158 @@
 #include <holdfast/raft.h>
 #include <holdfast/wire.h>
 
+/* A ring buffer of the last few measurements of one latency.  Unused slots are 0. */
 enum { TIMINGS = 5 };
-struct timings { /* the last samples; 0: none */
+struct timings {
     uint32_t us[TIMINGS], next;
 };
 
 struct peer {
     raft_id id;
     char raft_addr[ADDRESS_MAX + 1];
-    uint16_t cluster_version; /* the highest that it supports; 0: no contact yet */
-    bool member;              /* of a configuration that may be in use */
-    bool witness;             /* by that configuration */
-    bool silent;              /* no contact since its bulk lane failed, or it timed out as leader */
-    bool is_blocked;          /* only small messages reach it (blocked_links.c) */
-    uint64_t last_contact_ms; /* time of its last message; 0: never */
-    uint64_t last_ms;         /* non-member: time of its last message, or of its removal */
-    uint64_t refusal_logged_ms;
-    /* refusals.c: when the peer last refused this node as removed or replaced (0: never), and when
-     * this node last greeted it to learn whether it still does. */
-    uint64_t refused_ms, greeted_ms;
+    /* The highest cluster version that the peer's program supports, or 0 before any contact. */
+    uint16_t cluster_version;
+    /* True if the applied configuration, or a later one in the log, lists the peer. */
+    bool member;
+    bool witness; /* True if the configuration lists the peer as a voter without data. */
+    /* True if the peer is presumed down: nothing has arrived from it since its bulk connection
+     * failed, or since it stopped sending heartbeats as leader. */
+    bool silent;
+    /* True if small messages reach the peer, but large ones do not (blocked_links.c). */
+    bool is_blocked;
+    uint64_t last_contact_ms; /* The time of the peer's last message, or 0 if none has arrived. */
+    /* When the peer was added, sent a message, or ceased to be a member, whichever was last.  A
+     * non-member is dropped some time after that. */
+    uint64_t last_ms;
+    uint64_t refusal_logged_ms; /* When an error about this peer was last logged (peers_may_log). */
+    /* When the peer last answered that this node was removed or replaced, or 0 if it never did. */
+    uint64_t refused_ms;
+    /* When this node last contacted the peer, to learn whether the peer still refuses it. */
+    uint64_t greeted_ms;
 
-    /* peers.c: detects address changes and duplicate requests */
-    bool moved;                /* it advertises another address than the configuration */
-    uint64_t last_requests[8]; /* of each of its latest process runs */
+    /* True if the peer has contacted this node with a new address.  `raft_addr` is then no longer
+     * taken from the log. */
+    bool moved;
+    /* The highest request id from each of the peer's last few processes, to detect duplicates.  The
+     * array is a ring, and `n_runs` counts all processes seen. */
+    uint64_t last_requests[8];
     uint32_t n_runs;
 
-    /* outbox.c: the last append to it was sent only up to here; 0: whole */
+    /* If outbox.c has sent only part of the last append to the peer, this is the last index that it
+     * sent.  Otherwise 0. */
     raft_index truncated_at;
-    /* snapshot_fetch.c: the checksum of its last snapshot that arrived damaged; 0: none */
+    /* The checksum of the last snapshot that arrived damaged from the peer, or 0.  The next request
+     * names it, so that the peer creates a new snapshot. */
     uint64_t damaged_snapshot;
-    /* snapshot_send.c: no snapshot is created for it before this */
+    /* No new snapshot is created for the peer before this time (snapshot_send.c). */
     uint64_t next_snapshot_ms;
-    struct {                /* follower_pacing.c, on the leader: how quickly it acknowledges */
-        raft_index timed;   /* this entry's acknowledgement is awaited; 0: none */
-        uint64_t since_us;  /* when it was sent */
-        uint64_t ack_us;    /* smoothed; 0: not known */
-        uint32_t linger_ms; /* as set in the network */
+
+    /* On the leader, how quickly the peer acknowledges entries (follower_pacing.c). */
+    struct {
+        raft_index timed;   /* The entry whose acknowledgement is being timed, or 0. */
+        uint64_t since_us;  /* When the entry `timed` was sent. */
+        uint64_t ack_us;    /* The average time until an acknowledgement, or 0 if unknown. */
+        uint32_t linger_ms; /* How long the transport may delay entries for the peer. */
     } pace;
-    struct { /* digest_check.c, in this round */
+
+    /* The peer's part in the current comparison of the members' data (digest_check.c). */
+    struct {
         bool answered;
         enum digest_status answer;
         uint64_t digest;
-        bool notified; /* it was sent the round's result */
-        bool logged;   /* that it differs */
-        bool confirms; /* it confirms the leader's digest against this node's */
+        bool notified; /* True if the peer was sent the result of the comparison. */
+        bool logged;   /* True if this node has logged that the peer's data differs. */
+        bool confirms; /* True if the peer agrees with the leader against this node's digest. */
     } digest;
-    struct {            /* lost_writes.c, on the leader: its newest receipt */
-        raft_term term; /* 0: none */
+
+    /* On the leader, the peer's newest signed acknowledgement.  With it the leader can later prove
+     * to the peer that it has lost entries (lost_writes.c).  `term` is 0 if there is none. */
+    struct {
+        raft_term term;
         raft_index index;
         uint64_t proof;
     } receipt;
-    struct member_report report; /* its last one; pause_ms is 0 once its connection has been lost */
-    uint64_t report_ms;          /* when that report arrived */
+
+    /* The peer's last status report, which arrived at `report_ms`.  Its pause_ms is reset to 0 when
+     * the connection is lost. */
+    struct member_report report;
+    uint64_t report_ms;
     uint64_t report_valid_until_ms;
-    raft_term pinned_term;             /* for the reports to it */
-    struct {                           /* health_probes.c */
-        uint64_t sent_us, answered_us; /* when the last report left, and the last answered one */
+    /* An operator has chosen the peer to lead this term.  This node's reports tell the peer so. */
+    raft_term pinned_term;
+
+    /* What this node has measured with its status reports to the peer (health_probes.c). */
+    struct {
+        uint64_t sent_us;     /* When the last report was sent. */
+        uint64_t answered_us; /* When the last report that the peer has answered was sent. */
         uint64_t unanswered;
-        uint64_t valid_until_ms; /* of the following */
+        uint64_t valid_until_ms; /* The round trips and the clock below are outdated after this. */
         struct timings trips;
-        uint32_t round_trip_us; /* the best of them */
+        uint32_t round_trip_us; /* The minimum of `trips`. */
         int64_t clock_ahead_ms;
     } probe;
-    struct health_record { /* member_health.c, on the leader of `term` */
+
+    /* Whether the peer keeps up with the log, as judged by this node as the leader of `term`.  In
+     * each *round*, the peer must store the entries up to `round_index` within a timeout of
+     * `round_ms` (member_health.c). */
+    struct health_record {
         raft_term term;
-        raft_index round_index; /* the round ends when it has stored this entry */
+        raft_index round_index;
         uint64_t round_ms, check_ms;
-        bool is_late, keeps_up; /* in this round; in this one and the last */
-        enum health verdict;    /* at the last check, */
-        uint64_t verdict_ms;    /* and since when */
+        bool is_late;        /* True if the current round has exceeded the timeout. */
+        bool keeps_up;       /* True if neither the current nor the last round was late. */
+        enum health verdict; /* The peer's health at the last check. */
+        uint64_t verdict_ms; /* When `verdict` last changed. */
     } health;
 };
 
-/* How often the nodes report to each other, and a non-voter searches for the leader. */
+/* The interval at which nodes send status reports, and at which a non-voter looks for the
+ * leader. */
 enum { REPORT_MS = 1000 };
 
-/* A peer repeats a refusal at least this often while its reason lasts. */
+/* A peer that rejects this node's messages does so at least once in this time.  So an older
+ * rejection no longer counts. */
 enum { REFUSAL_VALID_MS = 10 * 1000 };
 
-/* Members, recent former members and unknown nodes. */
+/* The table has room for all members, and for as many former members and unknown nodes. */
 enum { PEERS_MAX = 2 * MEMBERS_MAX };
 
-struct peer *peers_find(const struct node *node, raft_id id); /* NULL: not known, or this node */
-/* Adds a peer, evicting the least recently active non-member if necessary.  NULL: every slot holds
- * a member or the current sender. */
+/* Returns NULL if the peer is unknown, or if `id` is this node. */
+struct peer *peers_find(const struct node *node, raft_id id);
+/* Adds a peer.  If the table is full, evicts the non-member that has been silent for longest.
+ * Returns NULL if no peer can be evicted. */
 struct peer *peers_add(struct node *node, raft_id id, const char *raft_addr);
 void peers_set_address(struct node *node, struct peer *peer, const char *raft_addr);
-/* Records the address that the peer advertises. */
+/* Takes the address that the peer itself has stated.  If that is a new address, logs the move, and
+ * from now on prefers it to the addresses in the log. */
 void peers_note_address(struct node *node, struct peer *peer, const char *raft_addr);
-/* Drops inactive non-members, and adopts the addresses announced in the log. */
+/* Drops non-members that have been silent for a minute, and updates the members' addresses from the
+ * applied state. */
 void peers_expire(struct node *node, uint64_t now_ms);
 
-/* Whether this node's fence stops the frame, in either direction (membership/split_guard.h). */
+/* Whether the frame must be neither sent nor accepted, because this node is fenced: a recovered or
+ * restored cluster appears to have replaced its own (membership/split_guard.h). */
 bool peers_fence_stops(const struct node *node, const struct frame *frame);
-/* Queues a frame, unless the fence stops it.  `answer`: see struct network_ops. */
-void peers_send(struct node *node, raft_id to, enum lane lane, bool answer,
+/* Encodes the frame, and queues it on the peer's connection `lane`.  An `urgent` frame is never
+ * delayed for batching.  The frame is dropped if peers_fence_stops says so. */
+void peers_send(struct node *node, raft_id to, enum lane lane, bool urgent,
                 const struct frame *frame);
-/* The state of the connections to and from a peer; zero for an unknown one. */
+/* Returns the state of the connections to and from a peer, or zeros if the peer is unknown. */
 struct link_status peers_link_status(const struct node *node, raft_id id);
-/* Lets the peer see this node's envelope: it may know that this node was removed, or has lost
- * writes. */
+/* Sends an empty message, only to make the peer check this node's identity.  The peer will object
+ * if it knows that this node was removed, or has lost acknowledged writes. */
 void peers_greet(struct node *node, raft_id to);
 void peers_greet_all(struct node *node);
 
-/* True: the network has repeated this request (I9). */
+/* Records the id of a request from the peer.  Returns true if that request has arrived before, in
+ * which case it must not be carried out again. */
 bool peers_is_duplicate(struct peer *peer, uint64_t request);
-/* Limits error logging for a peer (NULL: an unknown node) to once in ten seconds. */
+/* Returns true at most once in ten seconds for each peer, to limit the rate of logged errors.  Pass
+ * NULL for a node that is not in the table. */
 bool peers_may_log(struct node *node, struct peer *peer);
 
-/* The highest cluster version of a member's program, also of this node's; 0: unknown. */
+/* Returns the highest cluster version that the program of the member `id` supports, or 0 if that is
+ * unknown.  `id` may be this node. */
 uint16_t peers_supported_version(const struct node *node, raft_id id);
 
 #endif
