@@ -1,7 +1,9 @@
-/* mark_row.h - a witness's mark as a row of the log's `meta`: "<index> <term>".
+/* mark_row.h - stores a witness's mark in the log's `meta` table, as the text "<index> <term>".
  *
- * A mark that is too low loses acknowledged writes.  So the row exists from the start, and a
- * missing row is damage. */
+ * A witness is a voter without a log.  Its mark is the position of the last entry that it has
+ * acknowledged, and it votes only for candidates whose log is at least that up to date.  A mark
+ * that is too low could therefore lose acknowledged writes.  So the row is created with the data
+ * directory, and a missing row counts as damage. */
 #ifndef HOLDFAST_MARK_ROW_H
 #define HOLDFAST_MARK_ROW_H
 
@@ -12,7 +14,7 @@
 #define META_MARK "mark"
 
 void meta_of_mark(struct raft_position mark, struct meta_put *row);
-/* False: the text is malformed. */
+/* Parses the text of the row that meta_of_mark writes.  Returns false if the text is malformed. */
 MUST_CHECK bool meta_parse_mark(const char *text, struct raft_position *out);
 
 #endif

@@ -1,7 +1,9 @@
-/* readonly.h - read-only inspection of a data directory, whether or not its node is running.
+/* readonly.h - reads a data directory for `holdfast inspect` and `doctor`, whether or not its node
+ * is running.
  *
- * Does not lock the directory or change data; LMDB registers the reader in lock.mdb, as for its own
- * tools.  Damaged records are reported, and the walk continues.  Single-threaded. */
+ * These functions neither lock the directory nor change its data.  LMDB only registers the reader
+ * in lock.mdb, as it does for its own tools.  A scan reports each damaged record and continues.
+ * Use each handle on one thread only. */
 #ifndef HOLDFAST_READONLY_H
 #define HOLDFAST_READONLY_H
 
@@ -12,116 +14,152 @@
 #include <holdfast/verify.h>
 #include <holdfast/wire.h>
 
-/* ---- the directory */
+/* ---- Listing a data directory */
 
 struct directory_scan {
-    bool exists, lock, log, state;      /* the last two: with a data file in it */
-    bool creating, old_state, incoming; /* temporary files and directories */
-    bool restoring;                     /* RESTORING_FILE */
-    bool entries_set_aside;             /* see struct set_aside */
-    char other[256];                    /* one unexpected file name, or "" */
-    bool running;                       /* a process holds the lock */
-    long holder;                        /* its pid; 0: it runs in another pid namespace */
-    bool incoming_known;                /* the incoming snapshot's info could be read */
+    /* Whether the directory exists, and has the file LOCK, the log's data file and the state's data
+     * file. */
+    bool exists, lock, log, state;
+    /* Whether the temporary folders `creating`, `state.old` and `snapshot.incoming` exist. */
+    bool creating, old_state, incoming;
+    bool restoring; /* True if the marker file of an unfinished restore exists. */
+    /* True if the folder `set-aside.log` exists, with log entries that a snapshot replaced. */
+    bool entries_set_aside;
+    /* The name of one file that is not Holdfast's.  It is empty if there is none. */
+    char other[256];
+    bool running; /* True if a process holds the directory's lock. */
+    /* The pid of the process that holds the lock, or 0 if that process is in another pid
+     * namespace. */
+    long holder;
+    /* True if a snapshot is being received and its file `info` is readable.  Only then are the next
+     * two fields valid. */
+    bool incoming_known;
     bool incoming_verified;
     struct snapshot_info incoming_info;
-    uint64_t disk_free_bytes, disk_bytes; /* of the file system; disk_bytes 0: it has no size */
-    bool disk_is_quota;                   /* the sizes above are those of a quota */
+    /* The free space and the size of the file system.  `disk_bytes` is 0 if it has no size
+     * limit. */
+    uint64_t disk_free_bytes, disk_bytes;
+    /* True if the two sizes above are those of a quota, not of the whole file system. */
+    bool disk_is_quota;
 };
 
-/* ERR_NOT_FOUND (there is no such directory), ERR_IO, with details in `message`. */
+/* Fills in *out for the data directory `path`.  Returns ERR_NOT_FOUND if the directory does not
+ * exist, ERR_IO if it cannot be read, and ERR_FOREIGN if its files are from another version of
+ * LMDB.  `message` has the details. */
 MUST_CHECK enum err directory_scan(const char *path, struct directory_scan *out, char *message);
 
-/* ---- an LMDB environment */
+/* ---- Reading the log or the state */
 
 enum readonly_env { READONLY_LOG, READONLY_STATE };
 
 struct readonly;
 
-/* ERR_FOREIGN, with advice: the library, or the file, is of an LMDB version that this program does
- * not know.  Comes before any check for damage.  A file that cannot be opened passes;
- * a failed read is ERR_IO. */
+/* These functions check that this program knows the version of the LMDB library, and the version
+ * that wrote one data file or both files of a data directory.  If not, they return ERR_FOREIGN with
+ * advice in `message`.  Call them before any check for damage, to which such a file would look
+ * damaged.  A file that cannot be opened passes, but a failed read is ERR_IO. */
 MUST_CHECK enum err lmdb_version_check_file(const char *file, char *message);
 MUST_CHECK enum err lmdb_version_check_directory(const char *path, char *message);
 
-/* Opens `<path>/log` or `<path>/state`.  ERR_NOT_FOUND: it does not exist; ERR_FOREIGN: not ours,
- * or of another format; ERR_CORRUPT, ERR_IO; each with details in `message`
- * (STORAGE_MESSAGE_MAX). */
+/* Opens `<path>/log` or `<path>/state`.  Returns ERR_NOT_FOUND if it does not exist, ERR_FOREIGN if
+ * it is not Holdfast's or has another format, or ERR_CORRUPT or ERR_IO.  `message` has the
+ * details. */
 MUST_CHECK enum err readonly_open(const char *path, enum readonly_env which, struct readonly **out,
                                   char *message);
-void readonly_close(struct readonly *readonly); /* NULL is fine */
+/* Ends any open read, and frees `readonly`, which may be NULL. */
+void readonly_close(struct readonly *readonly);
 
-/* A read sees one consistent state from begin to end, and pins its pages.  On a running node, keep
- * reads short and resume in a new one. */
+/* Begins a read, which sees one consistent state until readonly_end.  Meanwhile a running node
+ * cannot reuse the pages that it frees.  So keep each read short, and continue a long scan in a new
+ * one. */
 MUST_CHECK enum err readonly_begin(struct readonly *readonly);
 void readonly_end(struct readonly *readonly);
 
-/* Each callback returns false to stop.  Its arguments are valid until readonly_end. */
+/* Each callback in this header returns false to stop the scan.  The slices that it receives stay
+ * valid until readonly_end. */
 typedef bool readonly_row_fn(void *arg, struct slice key, struct slice text);
-/* The rows of `meta`, in the order of their keys. */
+/* Calls `fn` for each row of the `meta` table, in key order. */
 MUST_CHECK enum err readonly_rows(struct readonly *readonly, readonly_row_fn *fn, void *arg);
-/* The same without LMDB, for a file that may be damaged: the sound rows that can be reached.  They
- * live only during the call. */
+/* Calls `fn` for each row of the `meta` table that is reachable and matches its checksum.  It reads
+ * the file without LMDB, so it is safe on a damaged file.  The slices are valid only during the
+ * callback. */
 void directory_scan_rows(const char *path, enum readonly_env which, readonly_row_fn *fn, void *arg);
-/* ERR_FOREIGN, with advice in `message`: a sound row of the log or the state names a format or a
- * cluster version that this program does not support.  Reads as directory_scan_rows does. */
+/* Returns ERR_FOREIGN, with advice in `message`, if the log or the state has a format or a cluster
+ * version that this program does not support.  It is safe on a damaged file, and ignores damaged
+ * rows. */
 MUST_CHECK enum err directory_scan_versions(const char *path, char *message);
-/* ERR_CORRUPT, with details in `message`: such a row is damaged or missing. */
+/* Verifies all rows of the `meta` table.  Returns ERR_CORRUPT, with details in `message`, if a row
+ * is damaged or missing. */
 MUST_CHECK enum err readonly_verify_meta(struct readonly *readonly, char *message);
-/* One such row; false if absent, or not text shorter than `size` bytes. */
+/* Copies the text of the `meta` row `key` to `out`.  Returns false if the row is absent, or does
+ * not fit into `size` bytes with its NUL. */
 bool readonly_row(struct readonly *readonly, const char *key, char *out, size_t size);
-bool readonly_number(struct readonly *readonly, const char *key, uint64_t *out); /* decimal */
+/* Reads the `meta` row `key` as a decimal number.  Returns false if it is absent or not a
+ * number. */
+bool readonly_number(struct readonly *readonly, const char *key, uint64_t *out);
 
 struct readonly_entry {
     raft_index index;
-    struct slice bytes;   /* as stored; valid only during the callback */
-    enum err err;         /* OK, or ERR_CORRUPT: it does not match its checksum */
-    struct record record; /* if OK */
+    /* The entry as it is stored.  These bytes are valid only during the callback. */
+    struct slice bytes;
+    enum err err; /* ERR_CORRUPT if the entry does not match its checksum, and otherwise OK. */
+    struct record record; /* The decoded entry, which is valid only if `err` is OK. */
 };
 typedef bool readonly_entry_fn(void *arg, const struct readonly_entry *entry);
-/* Visits the log entries from `first` on, in order, continuing past gaps.  A malformed row
- * is reported once, as damage to its last entry. */
+/* Calls `fn` for each log entry from index `first` on, in order, and continues past gaps.  One LMDB
+ * row holds several entries.  A malformed row is reported once, as damage to its last entry. */
 MUST_CHECK enum err readonly_entries(struct readonly *readonly, raft_index first,
                                      readonly_entry_fn *fn, void *arg);
-/* 0 and 0: there are none.  ERR_CORRUPT: some are missing in between. */
+/* Finds the indexes of the first and the last log entry.  Both are 0 if the log is empty.  Returns
+ * ERR_CORRUPT if entries are missing in between. */
 MUST_CHECK enum err readonly_bounds(struct readonly *readonly, raft_index *first, raft_index *last);
 
 struct readonly_item {
     enum state_table table;
     struct slice key;
-    struct slice content; /* the stored bytes; a matching checksum is removed */
-    enum err err;         /* OK, ERR_CORRUPT */
+    /* The row's value without its checksum.  For a damaged row, these are all the stored bytes. */
+    struct slice content;
+    enum err err; /* ERR_CORRUPT if the row does not match its checksum, and otherwise OK. */
 };
 typedef bool readonly_item_fn(void *arg, const struct readonly_item *item);
-/* Visits the state's items, starting at `first` (after it, if `exclusive`). */
+/* Calls `fn` for each row of a table of the state, from the key `first` on.  If `exclusive` is
+ * true, it leaves out `first` itself. */
 MUST_CHECK enum err readonly_items(struct readonly *readonly, enum state_table table,
                                    struct slice first, bool exclusive, readonly_item_fn *fn,
                                    void *arg);
-/* The state as a store for a state machine that only reads.  Call it after each readonly_begin; it
- * is the same store every time, and has the same contents if *transaction is the same. */
+/* Returns the state as a store that a state machine can read but not write.  Call this again after
+ * each readonly_begin.  It always returns the same store, and sets *transaction to LMDB's
+ * transaction id, which changes whenever the contents do. */
 struct state_store *readonly_store(struct readonly *readonly, uint64_t *transaction);
-/* Checks the structure of all pages of the log, in a separate read transaction. */
+/* Checks the structure of every page of the log.  It begins and ends a read of its own, so none may
+ * be open. */
 MUST_CHECK enum err readonly_check_pages(struct readonly *readonly);
-/* Runs the verifier on the state, in one read of its own. */
+/* Runs `verifier` on the whole state.  It begins and ends a read of its own, so none may be
+ * open. */
 MUST_CHECK enum err readonly_verify(struct readonly *readonly, struct verifier *verifier);
 
 struct readonly_stats {
     uint64_t map_bytes, file_bytes, used_bytes, page_bytes;
-    uint64_t transaction; /* the last one */
-    /* LMDB's rows: of the state, by table; of the log: [0] meta, [1] log.  Long keys that share
-     * their first 448 bytes count as one. */
+    uint64_t transaction; /* The id of LMDB's last committed transaction. */
+    /* The number of LMDB rows in each database.  For the state, the index is the table.  For the
+     * log, index 0 is `meta` and index 1 is `log`.  Long keys that share their first 448 bytes
+     * count as one row. */
     uint64_t entries[STATE_TABLES];
 };
 MUST_CHECK enum err readonly_stats(struct readonly *readonly, struct readonly_stats *out);
 
 struct readonly_reader {
-    long id;  /* of its process in LMDB's table */
-    long pid; /* 0: it is dead, or runs in another pid namespace */
+    /* The id of the reading process in LMDB's reader table.  Holdfast's processes use random ids
+     * there, and other programs their pid. */
+    long id;
+    /* The pid of the reading process, or 0 if it is dead or runs in another pid namespace. */
+    long pid;
     bool alive;
-    bool reads; /* false: it holds a slot but is idle */
+    bool reads; /* False if the reader holds a slot in the table, but has no open transaction. */
     uint64_t transaction;
 };
-/* Called for each reader in another process. */
+/* readonly_readers calls this function for each slot of LMDB's reader table that belongs to another
+ * process. */
 typedef void readonly_reader_fn(void *arg, const struct readonly_reader *reader);
 void readonly_readers(struct readonly *readonly, readonly_reader_fn *fn, void *arg);
 

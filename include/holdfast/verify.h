@@ -1,8 +1,8 @@
-/* verify.h - the state verifier: is a snapshot, a backup or a node's state complete and undamaged?
+/* verify.h - decides whether a snapshot, a backup or a node's state is complete and undamaged.
  *
- * It checks the structure of every page, the checksum of every row, the format, the number of keys
- * and the digest; and, through `state_checks`, that the state machine can read the contents.  Any
- * thread. */
+ * The verifier checks the structure of every page, the checksum of every row, the format, the
+ * number of keys, and the digest (a checksum of the whole state).  Through `struct state_checks`,
+ * it also checks that the state machine can read the contents.  It may run on any thread. */
 #ifndef HOLDFAST_VERIFY_H
 #define HOLDFAST_VERIFY_H
 
@@ -12,62 +12,80 @@
 #include <holdfast/storage.h>
 #include <holdfast/wire.h>
 
-/* The checks that need the state machine, which storage does not know (node_state_checks). */
+/* The checks that need the state machine.  src/storage cannot call the state machine, so the caller
+ * passes them in, usually as node_state_checks. */
 struct state_checks {
     bool (*row_decodes)(enum state_table table, struct slice key, struct slice content);
-    /* Runs last, on a read-only store, if all else is in order.  Not in the in-memory store. */
+    /* Loads a state machine from a read-only store, after all other checks have passed.  The
+     * in-memory snapshot store does not call this function. */
     enum err (*load)(struct state_store *store);
 };
 
 struct verifier {
-    /* Options, to be set after verifier_init. */
-    /* Called for each row.  `damage` is NULL, or what is wrong with it: "is malformed". */
+    /* If the caller sets this after verifier_init, it is called for each row.  `damage` is NULL for
+     * an intact row, and otherwise a phrase such as "is malformed". */
     void (*on_row)(void *arg, enum state_table table, struct slice key, const char *damage);
-    /* Called for each page; may pause.  False ends the verification with ERR_SHUTTING_DOWN. */
+    /* If the caller sets this after verifier_init, it is called before each page, and may sleep.
+     * Returning false ends the verification with ERR_SHUTTING_DOWN. */
     bool (*proceed)(void *arg);
     void *arg;
 
-    /* What the state records about itself.  Size, checksum and space: only of a snapshot. */
+    /* The next fields hold what the state records about itself in its `meta` table.  The `size`,
+     * `checksum` and `space` in `info` are set only for a snapshot or a backup. */
     struct snapshot_info info;
-    uint64_t cluster, origin; /* `origin`: see struct lineage; 0: unknown */
+    /* The id of the state's cluster, and of the first cluster from which that one was restored or
+     * recovered.  `origin` is 0 if it is unknown. */
+    uint64_t cluster, origin;
     bool has_digest, has_cluster;
     char format[META_TEXT_MAX], cluster_version[META_TEXT_MAX];
 
-    /* What was found. */
+    /* The totals that the verifier has computed from the rows. */
     uint64_t keys, damaged_rows, digest;
-    /* After an error: "holds 31 keys, but the recorded count is 30". */
+    /* After an error, a phrase that describes it, such as "holds 31 keys, but the recorded count is
+     * 30". */
     char fault[STORAGE_MESSAGE_MAX];
-    bool unsupported; /* the fault is a version that this program cannot read */
+    /* True if the error is not damage, but a version that this program cannot read. */
+    bool unsupported;
 
-    const struct state_checks *checks; /* private, like the rest */
+    const struct state_checks *checks; /* The remaining fields are private to the verifier. */
     uint64_t sum, compacted, meta_digest;
-    bool is_unfinished; /* the tables include part of an entry, and these totals apply: */
+    /* True if the tables hold only a part of a large log entry.  The rows must then add up to the
+     * next two totals, instead of those in `info`. */
+    bool is_unfinished;
     uint64_t unfinished_keys, unfinished_digest;
 };
 
-/* A verifier is used once.  `checks` NULL: the contents of rows may be anything. */
+/* Prepares `verifier` for one verification.  If `checks` is NULL, rows may have any contents. */
 void verifier_init(struct verifier *verifier, const struct state_checks *checks);
 
-/* Verifies and opens a file that no process writes: a stream of rows, or the data file of a state.
- * ERR_NOT_FOUND, ERR_CORRUPT, ERR_IO.  For a running node's state, see readonly_verify. */
+/* Verifies and opens a backup, or the data.mdb of a state.  No process may be writing the file, so
+ * use readonly_verify for a running node.  Fails with ERR_NOT_FOUND, ERR_CORRUPT or ERR_IO, and
+ * verifier->fault then says why. */
 MUST_CHECK enum err snapshot_file_open(const char *path, struct verifier *verifier,
                                        struct snapshot_file *file);
-/* The file is read in place, so what was read is valid only if this is false afterwards. */
+/* Returns true if the file no longer has the checksum with which it was verified.  The file is
+ * mapped and not copied, so check this after reading from it. */
 bool snapshot_file_has_changed(const struct snapshot_file *file);
-void snapshot_file_close(struct snapshot_file *file); /* also after an error */
-MUST_CHECK enum err verify_snapshot(struct verifier *verifier, const char *path); /* both */
-/* After a successful verification.  ERR_CORRUPT: it is not the snapshot that was announced;
- * ERR_FOREIGN: it is from another cluster. */
+/* Closes the file.  Call this even if snapshot_file_open has failed. */
+void snapshot_file_close(struct snapshot_file *file);
+/* Verifies the file at `path` as snapshot_file_open does, and closes it again. */
+MUST_CHECK enum err verify_snapshot(struct verifier *verifier, const char *path);
+/* Compares a successfully verified snapshot with what its sender announced.  Returns ERR_CORRUPT if
+ * they differ, and ERR_FOREIGN if the snapshot is not from `cluster`. */
 MUST_CHECK enum err verifier_match(struct verifier *verifier, const struct snapshot_info *announced,
                                    uint64_t cluster);
 
-/* For a state that is not in a file: add all rows as stored, in any order; then compare them with
- * what the state records.  ERR_CORRUPT. */
+/* To verify a state that is not in a file, add all its rows in any order, and then call
+ * verifier_compare.  For verifier_add, `stored` is the value followed by its checksum. */
 void verifier_add(struct verifier *verifier, enum state_table table, struct slice key,
                   struct slice stored);
-void verifier_add_row(struct verifier *verifier, const struct stream_row *row); /* no checksum */
+/* Adds a row from a snapshot's stream, where values have no checksum of their own. */
+void verifier_add_row(struct verifier *verifier, const struct stream_row *row);
+/* Returns ERR_CORRUPT if a row was damaged, or if the rows do not add up to the key count and the
+ * digest that the state records. */
 MUST_CHECK enum err verifier_compare(struct verifier *verifier);
-/* The last step: lets the state machine load the store that has these rows. */
+/* Lets the state machine load `store`, which holds the verified rows.  This is the last step of a
+ * verification. */
 MUST_CHECK enum err verifier_load(struct verifier *verifier, struct state_store *store);
 
 #endif

@@ -30,17 +30,18 @@ static struct disk_size from_statvfs(int result, const struct statvfs *disk)
                                .free_bytes = (uint64_t)disk->f_bavail * disk->f_frsize };
 }
 
-/* ---- the quota of a btrfs subvolume */
+/* ---- Reading the quota of a btrfs subvolume, which btrfs calls a qgroup */
 
-/* Opens the directory in sysfs that describes the quota of the subvolume that has the file `fd`.
- * Returns -1 on another file system, and if quotas are not enabled. */
+/* Opens the sysfs directory that describes the quota of the btrfs subvolume in which the file `fd`
+ * lies.  Returns -1 on another file system, or if quotas are not enabled. */
 static int open_qgroup(int fd)
 {
     struct statfs type;
     if (fstatfs(fd, &type) != 0 || (uint32_t)type.f_type != BTRFS_SUPER_MAGIC)
         return -1;
     struct btrfs_ioctl_fs_info_args file_system = { 0 };
-    /* A lookup of the subvolume's root directory returns its id, and needs no privilege. */
+    /* Looking up the subvolume's root directory returns the subvolume's id, and needs no
+     * privilege. */
     struct btrfs_ioctl_ino_lookup_args subvolume = { .objectid = BTRFS_FIRST_FREE_OBJECTID };
     if (ioctl(fd, BTRFS_IOC_FS_INFO, &file_system) != 0 ||
         ioctl(fd, BTRFS_IOC_INO_LOOKUP, &subvolume) != 0)
@@ -55,7 +56,7 @@ static int open_qgroup(int fd)
     return open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 }
 
-/* Returns 0 if the file cannot be read. */
+/* Reads a decimal number from the sysfs file `name`.  Returns 0 if the file cannot be read. */
 static uint64_t read_number(int directory, const char *name)
 {
     char text[32] = "";
@@ -67,11 +68,11 @@ static uint64_t read_number(int directory, const char *name)
     return size > 0 ? strtoull(text, NULL, 10) : 0;
 }
 
-/* Lowers *size to one limit of the qgroup, if that limit is set and leaves less free.
+/* Replaces *size by one limit of a btrfs quota, if that limit is set and leaves less space free.
  *
- * btrfs adds new blocks to the usage only with its next commit; until then they are in `rsv_data`.
- * The reservations for metadata are left out: they are far above the real need, and btrfs returns
- * them by a commit before it refuses a write. */
+ * btrfs adds new blocks to the quota's usage only at its next commit.  Until then it counts them in
+ * the file `rsv_data`, so this function adds that figure.  It ignores the reservations for
+ * metadata: they are far above the real need, and btrfs releases them before it refuses a write. */
 static void apply_limit(int qgroup, const char *limit_name, const char *usage_name,
                         struct disk_size *size)
 {
@@ -84,7 +85,7 @@ static void apply_limit(int qgroup, const char *limit_name, const char *usage_na
         *size = (struct disk_size){ limit, free_bytes, .is_quota = true };
 }
 
-/* ---- the interface */
+/* ---- The public functions */
 
 struct disk_size disk_size_of(int fd)
 {
@@ -102,7 +103,8 @@ struct disk_size disk_size_of(int fd)
 struct disk_size disk_size_at(const char *path)
 {
     int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0) { /* statvfs needs neither a descriptor nor the permission to read */
+    /* statvfs still works, because it needs neither a descriptor nor read permission. */
+    if (fd < 0) {
         struct statvfs disk;
         return from_statvfs(statvfs(path, &disk), &disk);
     }

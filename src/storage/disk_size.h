@@ -6,13 +6,16 @@
 #include <stdint.h>
 
 struct disk_size {
-    /* 0 and UINT64_MAX if they are unknown, or if the file system has no limit, as ramfs. */
+    /* If the sizes are unknown, or the file system has no limit (like ramfs), `total_bytes` is 0
+     * and `free_bytes` is UINT64_MAX. */
     uint64_t total_bytes, free_bytes;
-    /* The numbers are those of a quota, which leaves less free than the file system has. */
+    /* True if the sizes are those of a quota, because the quota leaves less free than the file
+     * system has. */
     bool is_quota;
 };
 
-/* For the file system of an open file, and for that of a directory.  Any thread. */
+/* These functions measure the file system that holds an open file, or a directory.  Any thread may
+ * call them. */
 struct disk_size disk_size_of(int fd);
 struct disk_size disk_size_at(const char *path);
 

@@ -30,7 +30,9 @@ enum {
 };
 
 static bool is_shared;
-static atomic_uint n_freeing, n_hurrying; /* files in free_in_steps; threads that wait for them */
+/* `n_freeing` counts the files that files_close_paced has not finished freeing.  `n_hurrying`
+ * counts the threads that wait for those files in files_free_now. */
+static atomic_uint n_freeing, n_hurrying;
 
 int files_join(char *out, const char *path, const char *name)
 {
@@ -120,7 +122,8 @@ void files_remove_directory(int *code, const char *path, const char *name)
     remove_one(code, path, name, true);
 }
 
-/* By name, never by pattern: a foreign file stays, and makes rmdir fail. */
+/* This function removes only files whose names it knows.  So another program's file is never
+ * deleted, and makes the rmdir fail. */
 void files_remove_environment(int *code, const char *path, const char *name)
 {
     static const char *const known[] = { "data.mdb", "lock.mdb",  "info",
@@ -137,7 +140,7 @@ void files_free_beyond_length(int fd)
 {
     struct stat file;
     if (fstat(fd, &file) != 0 || ftruncate(fd, file.st_size) != 0)
-        return; /* they only go unused */
+        return; /* A failure is harmless: the blocks merely stay allocated. */
 }
 
 struct file_place files_locate(int fd, uint64_t size)
@@ -202,8 +205,10 @@ static void *free_in_steps(void *arg)
     return NULL;
 }
 
-/* F_SETLEASE fails if the file is open or mapped elsewhere.  If it is opened while we hold the
- * lease, we get a signal.  The default, SIGIO, would kill the process; SIGURG is ignored. */
+/* Returns true if no other descriptor or mapping of the file exists, in any process.  Only then
+ * does the kernel grant a write lease.  If another process opens the file during the lease, the
+ * kernel sends us a signal.  The default, SIGIO, would kill this process, so we choose SIGURG,
+ * which is ignored. */
 static bool is_only_user(int fd)
 {
     return fcntl(fd, F_SETSIG, SIGURG) == 0 && fcntl(fd, F_SETLEASE, F_WRLCK) == 0 &&
@@ -217,7 +222,8 @@ void files_close_paced(int fd)
     atomic_fetch_add(&n_freeing, 1);
     bool is_last = fstat(fd, &file) == 0 && file.st_nlink == 0 && is_only_user(fd);
     bool is_needed = is_last && !is_space_ample(fd, file.st_size + DISK_RESERVE_BYTES);
-    /* XFS would free it some time after the close, and btrfs would count that even later. */
+    /* The disk needs the space now, so truncate the file and sync.  After a plain close, XFS would
+     * free the blocks only later, and btrfs would report them as free later still. */
     if (is_needed && ftruncate(fd, 0) == 0)
         syncfs(fd);
     if (is_last && !is_needed && file.st_size >= LARGE_FILE_BYTES &&

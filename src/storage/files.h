@@ -1,7 +1,8 @@
 /* files.h - file and directory operations for crash-safe updates.
  *
- * The functions that take `code` run only if it is 0, and set it to errno if they fail; the caller
- * checks once, at the end. */
+ * A function with the parameter `code` does nothing unless *code is 0, and stores an errno there if
+ * it fails.  So the caller can run a sequence of steps, and check for an error once at the end.  A
+ * `name` is always relative to the directory `path`. */
 #ifndef STORAGE_FILES_H
 #define STORAGE_FILES_H
 
@@ -9,58 +10,70 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* "<path>/<name>" in ENV_PATH_MAX bytes. 0 or ENAMETOOLONG. */
+/* Writes "<path>/<name>" to `out`, which has ENV_PATH_MAX bytes.  Returns 0 or ENAMETOOLONG. */
 int files_join(char *out, const char *path, const char *name);
 
-/* Opens "<path>/<name>" with O_CLOEXEC; a new file gets files_mode(0600).  -1 and errno. */
+/* Opens "<path>/<name>" with O_CLOEXEC added to `flags`.  A new file gets the mode
+ * files_mode(0600).  Returns the descriptor, or -1 with errno set. */
 int files_open(const char *path, const char *name, int flags);
+/* Returns true if "<path>/<name>" exists.  Otherwise errno says why it was not found. */
 bool files_exist(const char *path, const char *name);
 
-/* Whether the group may use the files of the data directory too.  Changes the umask if so. */
+/* Sets whether new files of the data directory give their group the same rights as their owner.
+ * Passing true also changes the umask of the process, so that it allows those rights. */
 void files_share_with_group(bool shared);
-/* The mode for a new file (0600) or directory (0700) in the data directory. */
+/* Returns the mode for a new file or directory: `owner_mode` (0600 or 0700), plus the same rights
+ * for the group if files_share_with_group has enabled that. */
 unsigned files_mode(unsigned owner_mode);
 
 void files_make_directory(int *code, const char *path, const char *name);
-/* Opens, flushes to disk, closes; a file or a directory ("." for `path` itself). */
+/* Calls fsync on a file or a directory.  Pass "." as `name` to flush `path` itself. */
 void files_sync(int *code, const char *path, const char *name);
 void files_move(int *code, const char *path, const char *from, const char *to);
-/* A missing file is not an error. */
+/* These two functions succeed if the file or the directory does not exist. */
 void files_remove(int *code, const char *path, const char *name);
 void files_remove_directory(int *code, const char *path, const char *name);
 
-/* Removes an environment's known files, then its directory. */
+/* Removes the LMDB environment `name`: first the files that Holdfast creates there, and then the
+ * directory. */
 void files_remove_environment(int *code, const char *path, const char *name);
 
-/* Closes a file that may have been removed.  Freeing gigabytes at once holds up all flushes on
- * the file system for seconds, so a thread frees a large file in steps, unless space is short. */
+/* Closes `fd`, whose file may have been removed.  Freeing gigabytes at once would stall every fsync
+ * on the file system for seconds.  So a background thread truncates a large removed file in steps,
+ * unless the disk needs the space now. */
 void files_close_paced(int fd);
-/* Waits until all removed files are freed.  Must be called before reporting a lack of space. */
+/* Makes files_close_paced free its files at once, and waits for that.  Call this before reporting a
+ * lack of space. */
 void files_free_now(void);
 
-/* Frees the blocks that were allocated ahead.  Nothing else may lengthen the file meanwhile. */
+/* Frees the blocks that fallocate has reserved beyond the end of the file.  No other thread or
+ * process may lengthen the file meanwhile. */
 void files_free_beyond_length(int fd);
 
-/* Where the disk has the first `size` bytes of a file, which lie in at most two extents. */
+/* Says where the beginning of a file lies on the disk. */
 struct file_place {
-    uint64_t id;    /* changes when they move; 0: not known */
-    bool is_shared; /* with another file, or with a snapshot */
+    /* A number that changes when the blocks move on the disk.  It is 0 if their place is
+     * unknown. */
+    uint64_t id;
+    bool is_shared; /* True if a reflink copy or a file system snapshot shares the blocks. */
 };
+/* Locates the first `size` bytes of the file, which must lie in at most two extents. */
 struct file_place files_locate(int fd, uint64_t size);
 
-/* What removing the file would free: its blocks, without those that a snapshot or reflink shares.
- */
+/* Returns how many bytes removing the file would free.  That excludes the blocks that it shares
+ * with a reflink copy or a file system snapshot. */
 uint64_t files_own_bytes(const char *file);
 
-/* Writes all `size` bytes.  0 or errno. */
+/* Writes all `size` bytes at `offset`.  Returns 0 or an errno. */
 int files_write(int fd, const void *data, size_t size, uint64_t offset);
-/* files_write for a large file that is written in order.  Waits for the disk after each MiB, so
- * that the log's flushes never queue behind more than that. */
+/* Works like files_write, for a large file that is written from start to end.  After each MiB it
+ * waits for the disk, so that an fdatasync of the Raft log never queues behind much data. */
 int files_write_paced(int fd, const void *data, size_t size, uint64_t offset);
-/* Reads fewer than `size` bytes only at the end of the file. */
+/* Reads `size` bytes at `offset`, and sets *got to the number read, which is smaller only at the
+ * end of the file.  Returns 0 or an errno. */
 int files_read(int fd, void *out, size_t size, uint64_t offset, size_t *got);
 
-/* Whether "<path>/<name>" holds an LMDB data file. */
+/* Returns true if the directory "<path>/<name>" contains an LMDB data file. */
 bool files_has_environment(const char *path, const char *name);
 
 #endif

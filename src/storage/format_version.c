@@ -23,7 +23,8 @@ static struct range range_of(const char *expected)
     return (struct range){ STATE_VERSION_OLDEST, STATE_VERSION_NEWEST };
 }
 
-/* 0: it is another kind of file. */
+/* Returns the number in a `format` such as "holdfast-log 9".  Returns 0 if `format` does not begin
+ * with the same word as `expected`. */
 static uint64_t version_of(const char *expected, const char *format)
 {
     size_t name_size = strcspn(expected, " ") + 1;

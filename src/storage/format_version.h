@@ -8,12 +8,12 @@
     "use the version of the program that wrote it, or a later one; this shows what a program " \
     "reads: holdfast version"
 
-/* `expected` is LOG_FORMAT or STATE_FORMAT, and stands for all versions of that file that this
- * program reads. */
+/* Returns true if this program can read a file whose `meta` row `format` has the text `format`.
+ * `expected` is LOG_FORMAT or STATE_FORMAT, and says which kind of file it must be. */
 bool format_is_readable(const char *expected, const char *format);
-/* `format` and `cluster_version` are the rows of `meta`
- * in `path`; "": absent.  ERR_FOREIGN, with advice in `message`, for an unreadable format or a
- * cluster version that this program does not support. */
+/* Checks the `meta` rows `format` and `cluster_version` of the file `path`.  Pass "" for an absent
+ * row.  Returns ERR_FOREIGN, with advice in `message`, if this program cannot read the format or
+ * does not support the cluster version. */
 MUST_CHECK enum err format_check(const char *path, const char *expected, const char *format,
                                  const char *cluster_version, char *message);
 

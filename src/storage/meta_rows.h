@@ -1,4 +1,5 @@
-/* meta_rows.h - the rows of the log's `meta`, as readable text. */
+/* meta_rows.h - builds rows for the `meta` tables of the log and the state.  The rows are readable
+ * text. */
 #ifndef STORAGE_META_ROWS_H
 #define STORAGE_META_ROWS_H
 
@@ -6,16 +7,19 @@
 #include <holdfast/storage.h>
 #include <holdfast/wire.h>
 
-/* Present after a restore or recovery: the cluster id does not derive from the initial members. */
+/* This row of the log exists only after a restore or a recovery, and says which of the two
+ * happened.  The cluster id then cannot be derived from the list of the first members. */
 #define META_ORIGIN "origin"
-#define META_RECOVERED_AT "recovered at " /* and an index */
-#define META_RECOVERED_FROM " from cluster " /* and its id */
+/* After a recovery, the row `origin` reads "recovered at <index> from cluster <id>". */
+#define META_RECOVERED_AT "recovered at "
+#define META_RECOVERED_FROM " from cluster "
 
-/* Present after a restore or recovery: in the log as lineage_text, in the state as its origin, so
- * that backups have it. */
+/* This row exists only after a restore or a recovery, and names the first cluster from which the
+ * data descends.  In the log, it has that cluster's id and the time of the restore or recovery.
+ * The state has the id too, so that backups include it. */
 #define META_LINEAGE "lineage"
 
-/* Present only on a witness. */
+/* This row exists only in the log of a witness, a member that votes but stores no data. */
 #define META_WITNESS "witness"
 
 enum {
@@ -25,23 +29,27 @@ enum {
     INCARNATION_TEXT = 2 * INCARNATION_SIZE + 1
 };
 
+/* Fills in *row.  `key` and `text` must fit into it. */
 void meta_put_text(struct meta_put *row, const char *key, const char *text);
 
-/* format, cluster, node_id, name, raft_addr, members, incarnation. */
+/* Builds the rows `format`, `cluster`, `node_id`, `name`, `raft_addr`, `members` and `incarnation`,
+ * in this order. */
 void meta_of_identity(const struct identity *identity, struct meta_put rows[IDENTITY_ROWS]);
-/* cluster: 16 hexadecimal digits. */
+/* Builds the row `cluster`, with the id as 16 hexadecimal digits. */
 void meta_of_cluster(uint64_t cluster, struct meta_put *row);
-/* lineage, for the state: 16 hexadecimal digits. */
+/* Builds the state's row `lineage`, with `lineage.origin` as 16 hexadecimal digits. */
 void meta_of_origin(struct lineage lineage, struct meta_put *row);
-/* term (decimal), vote (16 hexadecimal digits; all 0: no vote). */
+/* Builds the rows `term`, in decimal, and `vote`, as 16 hexadecimal digits.  A `vote` of 0 means
+ * that the node has not voted in this term. */
 void meta_of_vote(raft_term term, raft_id vote, struct meta_put rows[VOTE_ROWS]);
 
-/* base_index, base_term: decimal. */
+/* Builds the rows `base_index` and `base_term`, which name the last compacted entry in decimal. */
 void meta_of_base(raft_index base, raft_term base_term, struct meta_put rows[BASE_ROWS]);
 
 void meta_incarnation_text(const unsigned char in[INCARNATION_SIZE], char out[INCARNATION_TEXT]);
 
-/* False: the text is malformed. */
+/* Parses the hexadecimal text that meta_incarnation_text writes.  Returns false if it is
+ * malformed. */
 bool meta_parse_incarnation(const char *text, unsigned char out[INCARNATION_SIZE]);
 
 #endif

@@ -8,17 +8,20 @@
 
 static void push(struct log_boot *out, raft_index first, raft_term term)
 {
-    if ((out->n_runs & (out->n_runs - 1)) == 0) /* it grows at each power of two */
+    /* The array doubles whenever its length reaches a power of two. */
+    if ((out->n_runs & (out->n_runs - 1)) == 0)
         out->runs = memory_grow(out->runs, 2 * (size_t)out->n_runs + 1, sizeof *out->runs);
     out->runs[out->n_runs++] = (struct raft_run){ first, term };
 }
 
-/* The first entry after `low` whose term is not `term`, given that the one at `high` has another
- * term. */
+/* Finds the first entry after `low` that has a later term than `term`, and returns its index in
+ * *end and its term in *end_term.  The entry `low` must have `term`.  The entry `high` must have a
+ * later term, which the caller passes in *end_term. */
 static enum err find_end(raft_index low, raft_index high, raft_term term, term_at_fn *term_at,
                          void *arg, raft_index *end, raft_term *end_term)
 {
-    /* Exponential search first, since most runs are short relative to the log; then bisection. */
+    /* Most terms cover only a small part of the log.  So double the step until it passes the end of
+     * the term, and only then bisect. */
     raft_index step = 1;
     bool doubling = true;
     while (high - low > 1) {

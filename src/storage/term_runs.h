@@ -1,7 +1,9 @@
-/* term_runs.h - finds the runs of equal terms in a stored log, without reading all of it.
+/* term_runs.h - finds where each term begins in a stored log, without reading every entry.
  *
- *     index  1 2 3 4 5 6
- *     term   1 1 1 4 4 5      runs: (first 1, term 1), (4, 4), (6, 5) */
+ * A run is a sequence of entries with the same term.  For example:
+ *
+ *       index  1 2 3 4 5 6
+ *       term   1 1 1 4 4 5      runs: (first 1, term 1), (4, 4), (6, 5) */
 #ifndef STORAGE_TERM_RUNS_H
 #define STORAGE_TERM_RUNS_H
 
@@ -11,8 +13,9 @@
 
 typedef enum err term_at_fn(void *arg, raft_index index, raft_term *term);
 
-/* Fills out->runs for entries out->first .. out->last.  ERR_CORRUPT if a term is lower than the one
- * before it or than the base's; or term_at's error. */
+/* Sets out->runs for the entries from out->first to out->last, whose terms it reads with `term_at`.
+ * Returns any error of `term_at`, or ERR_CORRUPT if it finds a term that is lower than an earlier
+ * one or than out->base_term. */
 MUST_CHECK enum err term_runs_find(struct log_boot *out, term_at_fn *term_at, void *arg);
 
 #endif

@@ -1,4 +1,5 @@
-/* value_checksum.h - the checksum after each stored value, and the rules for a valid batch. */
+/* value_checksum.h - adds and verifies the checksum that follows each value in the state's tables
+ * and in the log's `meta`.  LMDB has no checksums of its own. */
 #ifndef STORAGE_VALUE_CHECKSUM_H
 #define STORAGE_VALUE_CHECKSUM_H
 
@@ -6,26 +7,29 @@
 #include <holdfast/err.h>
 #include <holdfast/storage.h>
 
-/* In `meta`, which is for people to read, it is text: " #" and 16 hexadecimal digits. */
+/* People read the `meta` table with mdb_dump, so there the checksum is text: " #" and 16
+ * hexadecimal digits. */
 enum { VALUE_CHECKSUM_SIZE = 8, META_CHECKSUM_SIZE = 18 };
 
-/* Bytes that follow the content. */
+/* Returns the size of the checksum that follows each value in `table`. */
 size_t value_overhead(enum state_table table);
 
-/* Writes the checksum alone: value_overhead(table) bytes. */
+/* Writes only the checksum of a row to `out`, which has value_overhead(table) bytes. */
 void value_checksum(enum state_table table, struct slice key, struct slice content,
                     unsigned char *out);
 
-/* Writes content and checksum to `out`: content.size + value_overhead(table) bytes. */
+/* Writes `content` and then its checksum to `out`, which has content.size + value_overhead(table)
+ * bytes. */
 void value_store(enum state_table table, struct slice key, struct slice content,
                  unsigned char *out);
 
-/* The content of stored bytes. ERR_CORRUPT if table, key and content are not what was stored. */
+/* Verifies a stored value, and sets *content to the value without its checksum.  Returns
+ * ERR_CORRUPT if the checksum does not match the table, the key and the content. */
 MUST_CHECK enum err value_load(enum state_table table, struct slice key, struct slice stored,
                                struct slice *content);
 
-/* Asserts that the changes are sorted by table and key, without repetition, with keys of
- * 1 .. STATE_KEY_MAX bytes. */
+/* Asserts that the job's changes are sorted by table and key, that no key occurs twice, and that
+ * each key has 1 to STATE_KEY_MAX bytes. */
 void value_check_job(const struct state_job *job);
 
 #endif

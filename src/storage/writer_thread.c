@@ -35,7 +35,9 @@ static void write_some(struct writer *writer, struct job_list *jobs)
     writer->work(writer->arg, jobs, &done);
     bool lacks_space = STAILQ_EMPTY(&done);
     if (lacks_space && job_queue_wait(&writer->submitted, QUEUE_CLOSED, RETRY_US, jobs) != 0)
-        STAILQ_CONCAT(&done, jobs); /* for writer_close; none is reported as durable */
+        /* The writer is closing, so give up on the jobs that lack space.  writer_close returns
+         * them, and nothing reports them as durable. */
+        STAILQ_CONCAT(&done, jobs);
     job_queue_add_all(&writer->completed, &done);
     wake_loop(writer);
 }
@@ -109,7 +111,8 @@ void writer_close(struct writer *writer, struct job_list *left)
     writer_free(writer);
 }
 
-/* ---- cancelling.  The flag is thread-local, so that it need not be passed through every call. */
+/* The pointer to the cancellation flag is thread-local, so that a scan need not pass it through
+ * every call. */
 
 static _Thread_local const atomic_bool *cancelled;
 

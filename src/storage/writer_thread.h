@@ -11,31 +11,36 @@
 
 struct writer;
 
-/* Runs on the writer thread: takes one or more jobs off the front of `jobs`, makes them durable (or
- * ends the process), and appends them to `done` in order.  If there is no space, it leaves `jobs`
- * unchanged and `done` empty, and is called again soon. */
+/* Runs on the writer thread.  It takes one or more jobs from the front of `jobs`, carries them out,
+ * and appends them to `done` in order.  If the first job lacks disk space, it leaves `jobs`
+ * unchanged and `done` empty, and the thread soon calls it again. */
 typedef void writer_work_fn(void *arg, struct job_list *jobs, struct job_list *done);
-/* Runs on the writer thread, a few times a second while it has no jobs, and on request. */
+/* Runs on the writer thread, a few times a second while there are no jobs, and after
+ * writer_request_idle. */
 typedef void writer_idle_fn(void *arg);
 
-/* `name` (up to 15 characters) is the thread's; `idle` may be NULL.  Returns NULL if the thread
- * cannot be created. */
+/* Starts a thread with the given `name`, of at most 15 characters.  `idle` may be NULL.  The thread
+ * calls wake->wake whenever jobs have finished.  Returns NULL if the thread cannot be created. */
 struct writer *writer_new(const char *name, writer_work_fn *work, writer_idle_fn *idle, void *arg,
                           const struct storage_options *wake);
 void writer_submit(struct writer *writer, struct job_link *job);
-/* Runs `idle` before the next job or retry, and then wakes the loop. */
+/* Makes the thread run its `idle` function before it next works on a job, and then wake the event
+ * loop. */
 void writer_request_idle(struct writer *writer);
 /* Moves the finished jobs to `done`, oldest first. */
 void writer_drain(struct writer *writer, struct job_list *done);
-/* Finishes the queued jobs, except those blocked on space, and moves all jobs to `left`. */
+/* Lets the thread finish the queued jobs, except those that lack disk space, and frees `writer`.
+ * All jobs that were not drained, finished or not, are moved to `left`. */
 void writer_close(struct writer *writer, struct job_list *left);
 
-/* ---- cancelling a thread's passes over a whole state, which can take many minutes */
+/* ---- A scan of the whole state can take many minutes, so another thread can cancel it. */
 
-/* Once *flag is set, such passes of the calling thread fail.  The flag must outlive the thread. */
+/* Makes the calling thread's long scans fail as soon as *flag becomes true.  The flag must outlive
+ * the thread. */
 void cancel_on(const atomic_bool *flag);
 
-/* If true, a failure says nothing about the data. */
+/* Returns true if the flag that this thread passed to cancel_on is set.  A scan that has failed
+ * then does not prove any damage. */
 bool is_cancelled(void);
 
 #endif
