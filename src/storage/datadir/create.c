@@ -1,8 +1,9 @@
 /* create.c - creates a data directory so that a crash at any point leaves all of it or nothing.
  *
- * Both environments are built in `creating/`, flushed, and then moved up: `state` first, `log`
- * last.  The name `log` is the commit point: a directory without it holds no node.  `creating/` is
- * removed last, so it marks an unfinished creation. */
+ * Both LMDB environments are built in the folder `creating`, flushed, and then moved up: `state`
+ * first, and `log` last.  Moving `log` is the commit point, because a directory without that folder
+ * holds no node.  `creating` is removed at the very end, so its presence shows that a creation was
+ * interrupted. */
 #include "../crash_point.h"
 #include "../files.h"
 #include "../lmdb/bulk_load.h"
@@ -42,8 +43,9 @@ static void put_rows(struct lmdb_txn *txn, MDB_dbi dbi, const struct meta_put *r
         lmdb_txn_put_meta(txn, dbi, &rows[i]);
 }
 
-/* The key is written with the directory, so that a copy which was made before the node's first
- * start has it too, and is recognized as a copy. */
+/* Generates the directory's secret key, by which two processes can prove that they run on copies of
+ * one directory.  It is written at the creation, so that even a copy made before the node's first
+ * start has it. */
 static void write_directory_key(struct lmdb_txn *txn, MDB_dbi meta)
 {
     unsigned char key[DIRECTORY_KEY_SIZE];
@@ -84,7 +86,8 @@ static void write_log(struct lmdb_txn *txn, const struct creation *creation)
         creation->extend_log(creation->arg, txn, entries, meta);
 }
 
-/* Rows of the state that describe the members of its cluster. */
+/* These rows of the state's `meta` table describe the members of its cluster, so a restore into a
+ * new cluster deletes them. */
 static const char *const membership_rows[] = { "configuration", "initial_configuration", "removed",
                                                "divergence" };
 
@@ -105,7 +108,9 @@ static void write_state(struct lmdb_txn *txn, const struct creation *creation)
 
 typedef void fill_fn(struct lmdb_txn *txn, const struct creation *creation);
 
-/* Creates and commits an environment.  LMDB flushes the data file, but not its directory. */
+/* Opens or creates the environment in `path`, lets `fill` write one transaction, and makes it
+ * durable.  LMDB flushes the data file, but not the directory that names it, so this function does
+ * that. */
 static enum err create_one(const char *path, fill_fn *fill, const struct creation *creation,
                            char *message)
 {
@@ -223,11 +228,14 @@ enum err create_environments(const char *path, const struct creation *creation, 
     enum err err = build(path, creation, message);
     int code = 0;
     if (err != OK) {
-        remove_creating(&code, path); /* if this fails too, the next attempt removes it */
+        /* If this cleanup fails too, the next start removes the folder. */
+        remove_creating(&code, path);
         return err;
     }
     files_sync(&code, path, CREATING_DIRECTORY);
-    files_sync(&code, path, "."); /* `creating/` must be durable before the moves */
+    /* Make the folder `creating` durable before the moves, so that a start after a crash recognizes
+     * the unfinished creation. */
+    files_sync(&code, path, ".");
     files_move(&code, path, CREATING_DIRECTORY "/state", "state");
     files_sync(&code, path, ".");
     files_move(&code, path, CREATING_DIRECTORY "/log", "log");
@@ -237,7 +245,8 @@ enum err create_environments(const char *path, const struct creation *creation, 
     return code == 0 ? OK : storage_fail_code(message, code, "create a node in", path);
 }
 
-/* Replaces what an interrupted attempt has left. */
+/* Creates an environment in the subfolder `name`, after removing any that an interrupted attempt
+ * has left there. */
 static enum err create_anew(const char *path, const char *name, fill_fn *fill,
                             const struct creation *creation, char *message)
 {
@@ -261,7 +270,7 @@ enum err create_empty_state(const char *path, const struct identity *identity, c
     return create_anew(path, EMPTY_STATE_DIRECTORY, write_state, &creation, message);
 }
 
-/* ---- cleaning up */
+/* ---- Cleaning up */
 
 enum err create_clean_up(const char *path, bool committed, char *message)
 {

@@ -31,9 +31,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* ---- the path */
+/* ---- Creating the path */
 
-/* Creates a directory durably, unless it exists. */
+/* Creates a directory durably, unless it exists.  Returns 0 or an errno. */
 static int make_directory(const char *path)
 {
     char copy[ENV_PATH_MAX];
@@ -43,17 +43,18 @@ static int make_directory(const char *path)
     if (mkdir(path, files_mode(0700)) != 0) {
         int code = errno;
         struct stat found;
-        /* mkdir may return EROFS or EACCES for a directory that exists */
+        /* mkdir may fail with EROFS or EACCES even if the directory exists, so look for it. */
         if (stat(path, &found) == 0)
             return S_ISDIR(found.st_mode) ? 0 : ENOTDIR;
         return code;
     }
     crash_point("directory: made");
     int code = 0;
-    files_sync(&code, parent, "."); /* its name must survive, too */
+    /* The new directory's name is in its parent, so flush the parent. */
+    files_sync(&code, parent, ".");
     if (code != EACCES)
         return code;
-    sync(); /* the parent may be written, but not opened */
+    sync(); /* We may write to the parent but not open it, so flush all file systems instead. */
     return 0;
 }
 
@@ -77,12 +78,14 @@ static int make_path(const char *path)
     return 0;
 }
 
-/* ---- the contents */
+/* ---- Checking the contents */
 
 struct contents {
     bool lock, log, state, creating, old_state, incoming;
-    char used[NAME_MAX + 1];  /* one name that Holdfast uses; "": none */
-    char other[NAME_MAX + 1]; /* one name that Holdfast does not use */
+    /* One of the names in the directory that Holdfast uses, or empty if there is none. */
+    char used[NAME_MAX + 1];
+    /* One of the names in the directory that Holdfast does not use, or empty if there is none. */
+    char other[NAME_MAX + 1];
 };
 
 static int list_contents(const char *path, struct contents *out)
@@ -110,7 +113,8 @@ static int list_contents(const char *path, struct contents *out)
         if (directory_uses_name(name))
             snprintf(out->used, sizeof out->used, "%s", name);
         else if (strcmp(name, ".") != 0 && strcmp(name, "..") != 0 && !marker_is_name(name) &&
-                 strcmp(name, "lost+found") != 0) /* the root of a file system has one */
+                 /* The root of an otherwise empty file system has the folder lost+found. */
+                 strcmp(name, "lost+found") != 0)
             snprintf(out->other, sizeof out->other, "%s", name);
     }
     int code = errno;
@@ -118,12 +122,14 @@ static int list_contents(const char *path, struct contents *out)
     return code;
 }
 
-/* Changes nothing.  Accepts a data directory, or a directory that can become one. */
+/* Returns OK if the directory holds a node, or if a node can be created in it. */
 static enum err check_contents(const char *path, const struct contents *found, char *message)
 {
-    bool swapping = found->old_state && found->incoming; /* between the two renames */
+    /* A snapshot's installation was interrupted after it renamed `state` to `state.old`, and before
+     * it renamed the snapshot to `state`. */
+    bool swapping = found->old_state && found->incoming;
     if (found->log && (found->state || swapping) && files_has_environment(path, "log"))
-        return OK; /* additional files are harmless */
+        return OK; /* The directory holds a node, and any additional files are harmless. */
     bool was_node = found->lock || files_has_environment(path, found->log ? "log" : "state");
     if (was_node && found->log != found->state && !found->creating)
         return storage_fail(message, ERR_CORRUPT,
@@ -154,9 +160,11 @@ static void warn_of_other_files(const char *path, const struct contents *found)
                  path, found->other);
 }
 
-/* ---- opening */
+/* ---- Opening */
 
-/* A damaged state cannot say whether the log waits for a snapshot.  The repair installs one. */
+/* Verifies an existing node's files, and finishes an interrupted installation of a snapshot.  If
+ * the state is damaged, its applied index cannot show whether an installation is pending.  The node
+ * then starts on an empty state, and fetches a new snapshot. */
 static enum err recover(struct data_directory *dir, struct identity *identity, bool has_state,
                         enum startup_check check, char *message)
 {
@@ -174,7 +182,8 @@ static enum err recover(struct data_directory *dir, struct identity *identity, b
     return swap_recover(dir->path, has_state, identity, message);
 }
 
-/* The caller holds the lock. */
+/* Verifies the node in the directory, or creates one if there is none.  The caller must hold the
+ * directory's lock. */
 static enum err recover_or_create(struct data_directory *dir, struct identity *identity,
                                   enum startup_check check, char *message)
 {
@@ -188,14 +197,16 @@ static enum err recover_or_create(struct data_directory *dir, struct identity *i
     if (found.log)
         return recover(dir, identity, found.state, check, message);
     warn_of_other_files(path, &found);
-    /* Only a joining node has an incarnation already: the one that its cluster has accepted. */
+    /* A joining node has chosen its incarnation (the directory's random id) already, and its
+     * cluster has recorded it.  Any other node generates one now. */
     if (identity->incarnation_chosen)
         err = marker_create(path, JOINING_FILE, message);
     else
         random_bytes(identity->incarnation, INCARNATION_SIZE);
     if (err != OK)
         return err;
-    identity->incarnation_chosen = false; /* an incarnation is never reused */
+    /* If this `identity` creates another directory later, that one must get a new incarnation. */
+    identity->incarnation_chosen = false;
     dir->created = true;
     return create_environments(path, &(struct creation){ .identity = identity }, message);
 }
@@ -210,7 +221,8 @@ static enum err ensure_directory(const char *path, struct contents *found, char 
                             "%.300s is not a directory: it or a parent is a file; choose another "
                             "--data-dir",
                             path);
-    if (code == EACCES && access(path, F_OK) != 0 && errno == EACCES) /* it may well exist */
+    /* We may not search a parent directory, so `path` may well exist. */
+    if (code == EACCES && access(path, F_OK) != 0 && errno == EACCES)
         return storage_fail_code(message, code, "access the data directory", path);
     if (code != 0)
         return storage_fail_code(message, code, "create the data directory", path);
@@ -218,7 +230,10 @@ static enum err ensure_directory(const char *path, struct contents *found, char 
     return err == OK ? read_contents(path, found, message) : err;
 }
 
-/* The blocks beyond a file's length are not shared, and only the lock's holder may free them. */
+/* If a file system snapshot shares a data file's blocks, every write needs new blocks, even on a
+ * full disk.  The blocks that were preallocated beyond the file's end are not shared, so this
+ * function frees them for those writes.  It takes the directory's lock for that, because a running
+ * node would be using them. */
 void data_directory_prepare_start(const char *path)
 {
     static const char *const names[] = { "log/data.mdb", STATE_DIRECTORY "/data.mdb" };
@@ -271,12 +286,13 @@ void data_directory_close(struct data_directory *dir)
     if (dir == NULL)
         return;
     if (dir->lock_fd >= 0)
-        close(dir->lock_fd); /* and so unlocks */
+        close(dir->lock_fd); /* Closing the descriptor releases the lock. */
     free(dir->path);
     free(dir);
 }
 
-/* Each entry, each vote and a witness's mark belong to a term above 0. */
+/* A node stores a term above 0 before it stores any entry or vote, or acknowledges anything as a
+ * witness.  So term 0 proves that the directory is unused. */
 enum err data_directory_clear_unused(const char *path, char *message)
 {
     struct meta_put term = { "term", "" };
@@ -291,13 +307,13 @@ enum err data_directory_clear_unused(const char *path, char *message)
     return err;
 }
 
-/* ---- from a snapshot */
+/* ---- Restoring a backup */
 
 static enum err refuse_occupied(const char *path, char *message)
 {
     struct identity other;
     if (data_directory_identity(path, &other, message) == ERR_FOREIGN)
-        return ERR_FOREIGN; /* the message names its format */
+        return ERR_FOREIGN; /* `message` already says that the directory has another format. */
     return storage_fail(message, ERR_FOREIGN,
                         "the directory %.300s already holds a node; choose another --data-dir, or "
                         "move that one away",
@@ -315,8 +331,8 @@ static unsigned count_missing_directories(const char *path)
     return n;
 }
 
-/* Takes no lock, so that it can be undone without a trace.  data_directory_restore checks the
- * contents again under the lock. */
+/* This function does not lock the directory, because the file LOCK would stay behind if the backup
+ * is refused.  data_directory_restore checks the contents again under the lock. */
 enum err data_directory_announce_restore(const char *path, struct restore_announcement *out,
                                          char *message)
 {

@@ -1,8 +1,9 @@
 /* directory_access.c - makes a data directory safe, whatever owner and mode its volume came with.
  *
- * Other users lose their access to the directory, or else to Holdfast's files in it.  Group
- * permissions are up to the operator: if our group may write to the directory, it may also use the
- * new files.  Root uses another user's directory with that user's rights. */
+ * Other users lose their access to the directory or, if we may not change the directory, to
+ * Holdfast's files in it.  Group permissions are left to the operator: if our group may write to
+ * the directory, it may also use the new files.  A process that runs as root uses another user's
+ * directory with that user's rights. */
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
 #include "../snapshot/snapshot_info.h"
@@ -26,7 +27,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { USER_NAME_SIZE = 33, NO_GROUP = 65534, DEPTH_MAX = 3 /* creating/log/data.mdb */ };
+/* NO_GROUP is the id of the group `nogroup`.  DEPTH_MAX is the depth of Holdfast's deepest files,
+ * such as creating/log/data.mdb. */
+enum { USER_NAME_SIZE = 33, NO_GROUP = 65534, DEPTH_MAX = 3 };
 
 bool directory_uses_name(const char *name)
 {
@@ -74,7 +77,7 @@ bool directory_is_group_volume(const char *path)
            (folder.st_uid != geteuid() || (folder.st_mode & S_ISGID) != 0);
 }
 
-/* Copies the name, because the next getpwuid overwrites it. */
+/* Writes the user's name to `out`, or the user's id if it has no name.  Returns `out`. */
 static const char *user_name(uid_t user, char out[USER_NAME_SIZE])
 {
     const struct passwd *known = getpwuid(user);
@@ -85,17 +88,21 @@ static const char *user_name(uid_t user, char out[USER_NAME_SIZE])
     return out;
 }
 
-/* ---- Holdfast's files in the directory */
+/* ---- Visiting Holdfast's files in the directory */
 
-/* `fd` is an O_PATH descriptor, because closing any other kind drops this process's locks. */
+/* Called for each of Holdfast's files; `top` describes the data directory itself.  `fd` is an
+ * O_PATH descriptor, because closing any other kind would drop this process's locks on the file. */
 typedef bool visit_fn(int fd, const struct stat *file, const struct stat *top);
 
-/* Follows no link below `name`.  False if a visit returned false. */
+/* Calls `visit` for each of Holdfast's files and folders below the directory `name`, without
+ * following symbolic links there.  Stops and returns false as soon as `visit` returns false. */
 static bool walk(int at, const char *name, unsigned depth, visit_fn *visit, const struct stat *top)
 {
     int folder = openat(at, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (folder < 0)
-        return true; /* a file, or an error that its first use reports */
+        /* `name` is a plain file, or cannot be opened.  The code that later uses it reports such an
+         * error. */
+        return true;
     DIR *dir = fdopendir(folder);
     require_memory(dir != NULL);
     bool ok = true;
@@ -133,11 +140,15 @@ static bool remove_world_access(int fd, const struct stat *file, const struct st
     return S_ISLNK(file->st_mode) || (file->st_mode & S_IRWXO) == 0 || close_to_others(path, file);
 }
 
-/* ---- the path */
+/* ---- Checking who owns the components of the path */
 
 struct path_owners {
-    struct stat owner; /* the first link that is not root's, or else the last part that exists */
-    int taken_size;    /* of the first part that any user could have created; 0: none */
+    /* The file whose owner root acts as: the path's first symbolic link that does not belong to
+     * root, or else the path's last component that exists. */
+    struct stat owner;
+    /* The length of the path up to its first component that another user owns in a world-writable
+     * directory.  It is 0 if there is no such component. */
+    int taken_size;
     uid_t taken_by;
 };
 
@@ -204,7 +215,8 @@ enum err data_directory_act_as_owner(const char *path, char *message)
                             "the data directory %.150s belongs to the user %s, but root owns files "
                             "in it; if you trust that user: chown -R %s '%.150s'",
                             path, name, name, path);
-    /* `chown USER` leaves root's group, whose rights the user does not have. */
+    /* After `chown USER`, the directory still has root's group.  That user does not have the
+     * group's rights, so use `nogroup` instead. */
     if (!file_user_set(owner.st_uid, owner.st_gid != 0 ? owner.st_gid : NO_GROUP, path))
         return storage_fail(message, ERR_FOREIGN,
                             "the data directory %.300s belongs to the user %s, and this process "
@@ -213,7 +225,7 @@ enum err data_directory_act_as_owner(const char *path, char *message)
     return OK;
 }
 
-/* ---- the directory */
+/* ---- Protecting the directory itself */
 
 enum err directory_protect(const char *path, char *message)
 {

@@ -1,8 +1,10 @@
-/* directory_lock.c - locks two bytes of the file LOCK, which has no contents.
+/* directory_lock.c - keeps a second process out of a data directory, by locking two bytes of the
+ * empty file LOCK.
  *
- * The first lock belongs to the descriptor, so it also excludes the same process.  The second
- * belongs to the process and only names it: the kernel translates its pid into the namespace of the
- * process that asks, where a pid stored in the file would name some other process. */
+ * The first byte has an open file description lock, which also excludes a second attempt by the
+ * same process.  The second byte has a traditional POSIX lock, whose only purpose is to name the
+ * holder.  The kernel translates the holder's pid into the pid namespace of the process that asks.
+ * A pid stored in the file could name the wrong process in another container. */
 #include "../crash_point.h"
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"

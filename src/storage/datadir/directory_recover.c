@@ -1,13 +1,16 @@
 /* directory_recover.c - turns what is left of a node into a new single-node cluster.
  *
- * The data is the state, and the entries of the log that continue it.  Either part may be enough: a
+ * The recovery keeps the state, and the log entries that continue it.  Either one may be enough: a
  * state is complete up to its applied index, and a log that begins at entry 1 continues an empty
- * state.  A new log is written with those entries, a jump of the revision, and a configuration of
- * only this node.  The node gets a new id, so nothing that the old cluster recorded about it, such
- * as its removal, still applies.  A part that was not used in full is set aside, never deleted.
+ * state.  A damaged file is renamed and kept, never deleted.
  *
- * Renaming the new log's file is the commit point.  Before that, the state's row `cluster` is
- * deleted, so that the state fits both logs. */
+ * The recovery writes a new log.  It has the kept entries, a command that makes the revision jump
+ * forward, and a configuration with only this node.  The node gets a new id, so nothing that the
+ * old cluster recorded about it, such as its removal, still applies.
+ *
+ * Renaming the new log's data file into place is the commit point.  Before that, the row `cluster`
+ * is deleted from the state's `meta` table, so that the state is valid with both the old log and
+ * the new log. */
 #include "../crash_point.h"
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
@@ -42,21 +45,30 @@
 #include <unistd.h>
 
 #define LOG_FILE "log/data.mdb"
-#define NEW_LOG_DIRECTORY "log/new" /* `log` may be on a disk of its own */
+/* The new log is built inside `log`, because that folder may be a separate disk, and a rename
+ * cannot cross disks. */
+#define NEW_LOG_DIRECTORY "log/new"
 #define SET_FAULT(field, ...) snprintf(field, sizeof field, __VA_ARGS__)
 
 struct plan {
     const char *path;
     const struct recovery_request *request;
     struct recovery *found;
-    struct identity identity; /* in the new cluster */
-    struct readonly *log;     /* the old one, in a read; or NULL */
-    uint64_t state_origin;    /* of the lineage, as a sound state has it; or 0 */
-    bool has_damaged_meta;    /* but its entries, which have their own checksums, can be read */
-    bool unsupported;         /* an entry needs a newer program */
-    uint64_t version;         /* the cluster version, which the new cluster keeps */
+    struct identity identity; /* The identity that the node gets in the new cluster. */
+    /* The old log, with an open read transaction.  It is NULL if the log is unusable. */
+    struct readonly *log;
+    /* The id of the first cluster from which the data descends, as the state records it.  It is 0
+     * if the state is unusable. */
+    uint64_t state_origin;
+    /* True if the old log's `meta` table is damaged.  Its entries have their own checksums, so they
+     * can still be used. */
+    bool has_damaged_meta;
+    bool unsupported; /* True if an entry of the old log needs a newer version of this program. */
+    uint64_t version; /* The old cluster's version, which the new cluster keeps. */
 
-    struct lmdb_txn *txn; /* of the new log, like the next two */
+    /* The transaction that creates the new log, its database of entries, and the number of rows
+     * written so far. */
+    struct lmdb_txn *txn;
     MDB_dbi entries;
     uint32_t n_rows;
 };
@@ -66,9 +78,10 @@ static bool has_fault(const char *fault)
     return fault[0] != '\0';
 }
 
-/* ---- what is usable */
+/* ---- Finding out which data is usable */
 
-/* An error that proves no damage must not cost any data. */
+/* Fails the recovery after a read error.  Such an error does not prove that the file is damaged, so
+ * the recovery must not continue without the file's data. */
 static enum err fail_to_read(const struct plan *plan, const char *part, char *message)
 {
     return storage_fail(message, ERR_IO,
@@ -77,7 +90,9 @@ static enum err fail_to_read(const struct plan *plan, const char *part, char *me
                         plan->path, part);
 }
 
-/* Of the reasons why a file does not open, only its absence is damage; *fd is -1 then. */
+/* Opens the data file of the log or the state.  A missing file counts as damage: *fd is then -1,
+ * `fault` says so, and the result is OK.  Any other reason why the file cannot be opened is an
+ * error. */
 static enum err open_part(const char *file, int *fd, char *fault, char *message)
 {
     *fd = open(file, O_RDWR | O_CLOEXEC);
@@ -87,7 +102,8 @@ static enum err open_part(const char *file, int *fd, char *fault, char *message)
     return OK;
 }
 
-/* A log of another version is not damaged: it needs another program. */
+/* Returns true if the log has the `meta` row `format`.  If this program refuses such a log, the log
+ * is of another version and not damaged. */
 static bool log_names_a_format(const struct plan *plan)
 {
     char ignored[STORAGE_MESSAGE_MAX];
@@ -95,8 +111,9 @@ static bool log_names_a_format(const struct plan *plan)
     return meta_read(plan->path, "log", &row, 1, ignored) == OK && row.text[0] != '\0';
 }
 
-/* After check_state: a sound state proves that the directory is ours, and replaces a damaged
- * identity. */
+/* Checks the pages and the identity of the log, and notes damage in `log_fault`.  Call check_state
+ * first.  An intact state proves that the directory is Holdfast's, so that a log without the row
+ * `format` is damaged and not another program's. */
 static enum err check_log(struct plan *plan, char *message)
 {
     struct recovery *found = plan->found;
@@ -174,8 +191,10 @@ static enum err read_state(struct plan *plan, const struct verifier *verifier, c
     return err;
 }
 
-/* Called from the applied entry on.  An old copy of the log may hold entries that a later leader
- * has overwritten; it then has another term at the applied index (§5.3). */
+/* Called for each log entry from the state's applied index on, and extends the range of kept
+ * entries by it.  The log may be an old copy, with entries that a later leader has overwritten.  It
+ * then has another term than the state at the applied index (Raft paper, §5.3), and none of its
+ * entries is kept. */
 static bool accept_entry(void *arg, const struct readonly_entry *entry)
 {
     struct plan *plan = arg;
@@ -243,7 +262,9 @@ static enum err examine(struct plan *plan, bool has_incoming, char *message)
                             plan->path);
     if (err == OK && has_incoming && !has_fault(found->log_fault)) {
         err = swap_recover(plan->path, !has_fault(found->state_fault), &found->identity, message);
-        if (err == OK || err == ERR_CORRUPT) /* without the snapshot, the old state still counts */
+        /* Check the state again, because a snapshot may have replaced it.  If that snapshot is
+         * damaged, the old state can still be used. */
+        if (err == OK || err == ERR_CORRUPT)
             err = check_state(plan, &verifier, message);
     }
     if (err == OK && !has_fault(found->state_fault))
@@ -262,7 +283,9 @@ static enum err examine(struct plan *plan, bool has_incoming, char *message)
                         has_fault(found->log_fault) ? found->log_fault : "is empty");
 }
 
-/* A command that names the old cluster can be repeated without splitting the new one. */
+/* If the request names a cluster, checks that the node is in that cluster.  If the node has already
+ * been recovered from it, nothing is done.  So repeating the command cannot split the node from the
+ * new cluster. */
 static enum err check_cluster(const struct plan *plan, char *message)
 {
     const struct identity *identity = &plan->found->identity;
@@ -278,16 +301,18 @@ static enum err check_cluster(const struct plan *plan, char *message)
                         plan->path, identity->cluster, from);
 }
 
-/* ---- the new log */
+/* ---- Writing the new log */
 
-/* A cluster that a recovery has made, and that never ran, does not count. */
+/* Returns the id of the cluster that this recovery leaves.  If an earlier recovery has made a
+ * cluster that never started, returns the cluster before that one. */
 static uint64_t old_cluster(const struct identity *old)
 {
     return old->raft_addr[0] == '\0' && old->recovered_from != 0 ? old->recovered_from
                                                                  : old->cluster;
 }
 
-/* The first start stores the raft address, so the directory may move to another machine. */
+/* Chooses the ids of the new cluster and the node.  The identity's `raft_addr` stays empty until
+ * the first start stores it, so the directory may still move to another machine. */
 static void choose_identity(struct plan *plan)
 {
     const struct identity *old = &plan->found->identity;
@@ -297,11 +322,14 @@ static void choose_identity(struct plan *plan)
         random_bytes(&identity->id, sizeof identity->id);
     }
     struct lineage lineage = identity_lineage(old);
-    if (plan->state_origin != 0) /* the log may be lost */
+    /* Prefer the state's record of the first cluster, because the log may be lost. */
+    if (plan->state_origin != 0)
         lineage.origin = plan->state_origin;
     identity->lineage = lineage_next(lineage, plan->found->last_ms, clock_wall_ms());
     memcpy(identity->incarnation, old->incarnation, INCARNATION_SIZE);
-    if (plan->has_damaged_meta && has_fault(plan->found->state_fault)) /* both copies are lost */
+    /* The incarnation is stored in the log's `meta` and in the state.  Both are damaged, so choose
+     * a new one. */
+    if (plan->has_damaged_meta && has_fault(plan->found->state_fault))
         random_bytes(identity->incarnation, INCARNATION_SIZE);
     snprintf(identity->name, sizeof identity->name, "%s", plan->request->name);
     snprintf(identity->members, sizeof identity->members, "%s",
@@ -320,7 +348,8 @@ static struct blob *encode_configuration(const struct plan *plan)
     return configuration_encode(&alone);
 }
 
-/* As from a node, so that it applies while auth is enabled, too. */
+/* Encodes the command that makes the revision jump forward.  The user id 0 says that a node issued
+ * it, so it is applied even if authentication is enabled. */
 static struct blob *encode_jump(uint64_t min_revision)
 {
     struct blob *body = command_encode_jump(min_revision);
@@ -338,7 +367,8 @@ static void append(struct plan *plan, struct slice record)
 {
     struct log_entry entry = { .record = record };
     const struct log_job job = { .first = next_index(plan), .n = 1, .entries = &entry };
-    log_rows_append(plan->txn, plan->entries, &plan->n_rows, &job, false); /* in one row */
+    /* Each entry becomes exactly one LMDB row, so next_index can derive the index from `n_rows`. */
+    log_rows_append(plan->txn, plan->entries, &plan->n_rows, &job, false);
 }
 
 static bool copy_entry(void *arg, const struct readonly_entry *entry)
@@ -348,7 +378,7 @@ static bool copy_entry(void *arg, const struct readonly_entry *entry)
     return entry->index < plan->found->last;
 }
 
-/* Takes `payload`. */
+/* Appends a new entry to the new log, and releases `payload`. */
 static void append_new(struct plan *plan, raft_term term, enum raft_kind kind, struct blob *payload)
 {
     const struct record record = { .index = next_index(plan),
@@ -384,7 +414,7 @@ static void extend_log(void *arg, struct lmdb_txn *txn, MDB_dbi entries, MDB_dbi
         lmdb_txn_put_meta(txn, meta, &rows[i]);
 }
 
-/* ---- changing the directory */
+/* ---- Changing the directory */
 
 static enum err ensure_folder(const char *path, const char *name, char *message)
 {
@@ -394,7 +424,9 @@ static enum err ensure_folder(const char *path, const char *name, char *message)
     return code == 0 || code == EEXIST ? OK : storage_fail_code(message, code, "write", path);
 }
 
-/* A second link leaves the log in place for another attempt, where the file system has links. */
+/* Keeps the damaged log under a second name.  A hard link leaves the log in place, so that the
+ * recovery can be repeated after a crash.  On a file system without hard links, the file is
+ * renamed. */
 static int keep_log(const struct plan *plan)
 {
     char file[ENV_PATH_MAX], kept[ENV_PATH_MAX];
@@ -416,7 +448,8 @@ static enum err replace_log(const struct plan *plan, char *message)
     return code == 0 ? OK : storage_fail_code(message, code, "replace the log in", path);
 }
 
-/* Undoes the first half of an interrupted swap, which can then be made again. */
+/* A crash interrupted a snapshot's installation after it had renamed `state` to `state.old`.  This
+ * function undoes that rename.  The installation is repeated later, if the log asks for it. */
 static enum err put_back_old_state(const char *path, char *message)
 {
     int code = 0;
@@ -442,14 +475,17 @@ static enum err replace_state(const struct plan *plan, char *message)
     enum err err = create_empty_state(plan->path, &plan->identity, message);
     if (err != OK)
         return err;
-    keep_state(&code, plan, OLD_STATE_DIRECTORY); /* the next start would delete it */
+    /* Rename `state.old` too, because the next start would delete it. */
+    keep_state(&code, plan, OLD_STATE_DIRECTORY);
     keep_state(&code, plan, STATE_DIRECTORY);
     files_move(&code, plan->path, EMPTY_STATE_DIRECTORY, STATE_DIRECTORY);
     files_sync(&code, plan->path, ".");
     return code == 0 ? OK : storage_fail_code(message, code, "replace the state in", plan->path);
 }
 
-/* Also stores the origin, which is the same in the old cluster and the new one. */
+/* Deletes one row from the state's `meta` table.  It also stores the id of the first cluster from
+ * which the data descends.  That id is the same for the old cluster and the new one, so it is safe
+ * to store it before the commit point. */
 static enum err delete_state_row(const struct plan *plan, const char *row, char *message)
 {
     char full[ENV_PATH_MAX];
@@ -490,7 +526,9 @@ static enum err carry_out(struct plan *plan, char *message)
         err = replace_log(plan, message);
     if (err == OK && has_fault(found->state_fault))
         err = replace_state(plan, message);
-    if (err == OK && found->diverged) /* only now: the old cluster must not see it unmarked */
+    /* The row `divergence` says that this state differs from those of the other members.  Delete it
+     * only after the commit point, so that the old cluster never sees the state without it. */
+    if (err == OK && found->diverged)
         err = delete_state_row(plan, "divergence", message);
     return err;
 }

@@ -82,7 +82,7 @@ enum err directory_scan(const char *path, struct directory_scan *out, char *mess
     return OK;
 }
 
-/* ---- the rows of `meta` */
+/* ---- Reading the `meta` table without LMDB */
 
 struct row_scan {
     bool in_meta, done;
@@ -123,10 +123,12 @@ void directory_scan_rows(const char *path, enum readonly_env which, readonly_row
     close(fd);
 }
 
-/* ---- versions */
+/* ---- Checking the versions */
 
 struct versions {
-    char format[META_TEXT_MAX], cluster[META_TEXT_MAX]; /* "": no sound row was found */
+    /* The texts of the `meta` rows `format` and `cluster_version`.  Each is empty if its row is
+     * absent or damaged. */
+    char format[META_TEXT_MAX], cluster[META_TEXT_MAX];
 };
 
 static bool note_version(void *arg, struct slice key, struct slice text)

@@ -22,8 +22,10 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { FORMAT, CLUSTER, ID, NAME, RAFT_ADDR, MEMBERS, INCARNATION }; /* as meta_of_identity */
-enum { ORIGIN = IDENTITY_ROWS, WITNESS, LINEAGE, ALL_ROWS };         /* these may be absent */
+/* These are the indexes of the rows that meta_of_identity builds. */
+enum { FORMAT, CLUSTER, ID, NAME, RAFT_ADDR, MEMBERS, INCARNATION };
+/* These optional rows follow the required ones in the same array. */
+enum { ORIGIN = IDENTITY_ROWS, WITNESS, LINEAGE, ALL_ROWS };
 
 static enum err compare(const char *path, const struct meta_put *found, const struct meta_put *ours,
                         char *message)
@@ -32,7 +34,8 @@ static enum err compare(const char *path, const struct meta_put *found, const st
         unsigned row;
         const char *what, *advice;
     } checks[] = {
-        /* the most recognisable difference first */
+        /* Only the first difference is reported, so the rows that an operator recognizes best come
+         * first. */
         { NAME, "the node named", "give each node its own --data-dir" },
         { RAFT_ADDR, "a node with the raft address",
           "start it with its old --raft-addr, or choose another --data-dir" },
@@ -51,7 +54,8 @@ static enum err compare(const char *path, const struct meta_put *found, const st
     return OK;
 }
 
-/* Reads the log's identity, "" where absent, and checks the format. */
+/* Reads the `meta` rows of the log that describe the node, and checks the log's format.  An absent
+ * row gets an empty text. */
 static enum err read_identity(const char *path, struct meta_put rows[ALL_ROWS], char *message)
 {
     meta_of_identity(&(struct identity){ 0 }, rows);
@@ -68,7 +72,8 @@ static enum err read_identity(const char *path, struct meta_put rows[ALL_ROWS], 
 
 static void copy_row(char *out, size_t size, const struct meta_put *row)
 {
-    snprintf(out, size, "%.*s", (int)size - 1, row->text); /* may truncate */
+    /* Text that does not fit into `out` is cut off. */
+    snprintf(out, size, "%.*s", (int)size - 1, row->text);
 }
 
 static bool is_absent(const char *path, const char *name)
@@ -115,7 +120,8 @@ enum err identity_check_log(const char *path, struct identity *identity, char *m
     struct meta_put ours[IDENTITY_ROWS], found[ALL_ROWS];
     meta_of_identity(identity, ours);
     enum err err = read_identity(path, found, message);
-    /* Restored or recovered: only the directory knows the cluster. */
+    /* After a restore or a recovery, the cluster id does not follow from the node's flags.  So take
+     * it from the directory. */
     if (err == OK && found[ORIGIN].text[0] != '\0' &&
         text_read_id(slice_text(found[CLUSTER].text), &identity->cluster))
         meta_put_text(&ours[CLUSTER], ours[CLUSTER].key, found[CLUSTER].text);
@@ -137,7 +143,9 @@ enum err identity_check_state(const char *path, const struct identity *identity,
     char incarnation[INCARNATION_TEXT];
     meta_incarnation_text(identity->incarnation, incarnation);
     meta_of_cluster(identity->cluster, &cluster);
-    state[2] = cluster; /* absent after a recovery */
+    /* A recovery deletes the state's row `cluster`.  So default to the log's cluster id, which lets
+     * an absent row pass. */
+    state[2] = cluster;
     enum err err = meta_read(path, "state", state, 4, message);
     if (err == OK && state[0].text[0] == '\0')
         err = meta_fail_foreign(path, message);

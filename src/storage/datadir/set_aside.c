@@ -1,8 +1,9 @@
-/* set_aside.c - copies the entries that a snapshot is about to erase to a log of their own.
+/* set_aside.c - copies the log entries that a snapshot is about to erase to a log of their own, in
+ * case the snapshot does not include them.
  *
- * The new log lies in a folder with the layout of a data directory, so that `inspect` and `recover`
- * work on it.  It has this node's identity but not its vote, so the row `removed` keeps a node from
- * starting on it. */
+ * The new log lies in a folder with the layout of a data directory, so that `holdfast inspect` and
+ * `recover` work on it.  It has this node's identity but not its vote, so no node may ever start on
+ * it.  The `meta` row `removed` prevents that. */
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
 #include "../lmdb/lmdb_txn.h"
@@ -24,7 +25,7 @@
 
 struct entry_copy {
     MDB_cursor *from;
-    struct raft_position last; /* that is copied so far */
+    struct raft_position last; /* The index and the term of the last entry that has been copied. */
     uint32_t n_rows;
 };
 
@@ -96,7 +97,8 @@ enum err set_aside_entries(const struct data_directory *dir, MDB_env *env, MDB_d
     enum err err =
         write_folder(dir->path, with_state ? SETTING_ASIDE_DIRECTORY : SET_ASIDE_ENTRIES_DIRECTORY,
                      &creation, message);
-    lmdb_txn_fail(&source, ECANCELED); /* it has changed nothing */
+    /* The transaction on the node's log was only used for reading, so abort it. */
+    lmdb_txn_fail(&source, ECANCELED);
     if (err == OK && !with_state)
         log_warn("set aside log entries that the snapshot does not include; they were never "
                  "acknowledged, unless a member has lost data",

@@ -1,8 +1,9 @@
-/* startup_check.c - decides whether a start verifies the data directory, and does so.
+/* startup_check.c - decides whether a start verifies the data directory, and verifies it.
  *
- * A small state is verified at every start, which takes milliseconds.  A large one only if the
- * process before has left the file CHECK: it met damage, or crashed.  Errors that are not damage,
- * such as missing permissions or another format, are left to the code that opens the files. */
+ * A small state is verified at every start, which takes milliseconds.  A large state is verified
+ * only if the previous process has left the file CHECK, because it met damage or crashed.  This
+ * file ignores errors that are not damage, such as missing permissions or another format.  The code
+ * that opens the files reports those. */
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
 #include "../lmdb/log_row.h"
@@ -51,21 +52,23 @@ bool data_directory_request_check(const char *path)
     int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0)
         return false;
-    /* Not flushed: the disk may hang, and damage is found again if a power loss drops the file. */
+    /* The new file is not flushed, because the disk may hang.  If a power loss drops the file, the
+     * node will meet the damage again. */
     int fd = openat(directory, CHECK_FILE, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW,
                     files_mode(0600));
-    /* On a full disk that may fail, but each start notices a discarded state. */
+    /* Creating the file may fail on a full disk.  But if the node has discarded its state to make
+     * space for a snapshot, the next start notices that without a request. */
     bool is_discarded = faccessat(directory, DISCARDED_FILE, F_OK, 0) == 0;
     close(directory);
     return (fd >= 0 && close(fd) == 0) || is_discarded;
 }
 
-/* ---- the log */
+/* ---- Checking the log */
 
 struct log_scan {
     bool wants_entries, in_entries;
     struct log_joiner joiner;
-    raft_index damaged; /* the first such entry; 0: none */
+    raft_index damaged; /* The index of the first damaged entry, or 0 if none was found. */
 };
 
 static void on_database(void *arg, struct slice name)
@@ -113,7 +116,7 @@ enum err startup_check_log(const char *path, enum startup_check check, char *mes
     return OK;
 }
 
-/* ---- the state */
+/* ---- Checking the state */
 
 bool startup_check_state(const char *path, enum startup_check check, char *damage)
 {

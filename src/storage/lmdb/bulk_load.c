@@ -1,5 +1,7 @@
-/* bulk_load.c - appends in small transactions.  The disk writes one while the next is built, so
- * memory stays bounded, and the log's flushes never queue behind more than one. */
+/* bulk_load.c - fills a new LMDB file in many small transactions, none of which is flushed.
+ *
+ * The disk writes one transaction while the next is being built.  So memory stays bounded, and an
+ * fdatasync of the Raft log never queues behind more than one such transaction. */
 #include "bulk_load.h"
 
 #include "../crash_point.h"
@@ -53,7 +55,8 @@ enum err bulk_load_step(struct bulk_load *load)
     return lmdb_err(load->txn.code);
 }
 
-/* Truncating returns the allocated blocks that the packed rows did not need. */
+/* bulk_load_open allocated blocks by an estimate.  Truncating the file to its own length frees
+ * those that were not needed. */
 enum err bulk_load_finish(struct bulk_load *load, uint64_t spare_bytes)
 {
     if (lmdb_txn_commit(&load->txn) != 0)

@@ -1,5 +1,8 @@
-/* bulk_load.h - fills a new LMDB file with rows that come in order, so its pages get full.  Errors
- * are sticky.  Until bulk_load_finish, a power loss can leave the file in any condition. */
+/* bulk_load.h - fills a new LMDB file with rows that come in key order, so that its pages are
+ * packed full.
+ *
+ * After the first error, each later call does nothing and returns that error.  Until
+ * bulk_load_finish has returned, a power loss can leave the file in any condition. */
 #ifndef STORAGE_LMDB_BULK_LOAD_H
 #define STORAGE_LMDB_BULK_LOAD_H
 
@@ -12,20 +15,27 @@
 #include <lmdb.h>
 
 struct bulk_load {
-    MDB_env *env; /* NULL: closed */
+    MDB_env *env; /* This is NULL while no file is open. */
     int fd;
     struct lmdb_txn txn;
-    MDB_dbi dbis[STATE_DATABASES];      /* set by the caller */
-    uint64_t pending_bytes, step_bytes; /* not committed yet, and their limit */
+    /* The caller opens the databases in `txn`, and stores their handles here. */
+    MDB_dbi dbis[STATE_DATABASES];
+    /* The size of the rows that are not committed yet, and the size at which bulk_load_step commits
+     * them. */
+    uint64_t pending_bytes, step_bytes;
 };
 
-/* Creates or continues the file `<path>/<name>`, and allocates `space` bytes for it. */
+/* Opens the data file `<path>/<name>`, creating it if necessary, and allocates `space` bytes of
+ * disk for it.  A failure is stored in load->txn.code. */
 void bulk_load_open(struct bulk_load *load, const char *path, const char *name, uint64_t map_bytes,
                     uint64_t space);
+/* Adds one row of a snapshot to its table in the state.  `load` is a struct bulk_load. */
 enum err bulk_load_state_row(void *load, const struct stream_row *row);
-/* Commits if enough is pending, without waiting for the disk. */
+/* Commits the pending rows if they have reached `step_bytes`, and starts writing them to the disk.
+ * It does not make them durable. */
 enum err bulk_load_step(struct bulk_load *load);
-/* Makes the file durable, with `spare_bytes` allocated after its pages. */
+/* Commits the remaining rows and makes the file durable.  Then allocates `spare_bytes` of disk
+ * beyond the file's end. */
 MUST_CHECK enum err bulk_load_finish(struct bulk_load *load, uint64_t spare_bytes);
 void bulk_load_close(struct bulk_load *load);
 

@@ -22,16 +22,17 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* Address space, not memory and not disk.  Sanitizers may give less (ENOMEM), and so does valgrind
- * (EINVAL). */
+/* The default size of a map, which takes address space but neither memory nor disk.  Sanitizers and
+ * valgrind may refuse a map this large, and lmdb_open_with then tries smaller ones. */
 #ifndef LMDB_MAP_MIB
 #define LMDB_MAP_MIB (64 * 1024)
 #endif
 static const uint64_t map_unlimited = (uint64_t)LMDB_MAP_MIB << 20;
 static const uint64_t map_min = (uint64_t)64 << 20;
 
-/* A node maps its log, its state, and the file that is about to replace one of them.  Under
- * `ulimit -v` each gets a fifth by default; the rest is for the heap, stacks and libraries. */
+/* A node maps three files: its log, its state, and a file that is about to replace one of them.
+ * Under `ulimit -v`, each map gets a fifth of the address space by default.  The rest is for the
+ * heap, stacks and libraries. */
 uint64_t lmdb_map_default(void)
 {
     return MIN(map_unlimited, memory_address_space() / 5 >> 20 << 20);
@@ -76,7 +77,9 @@ enum err lmdb_err(int code)
         return ERR_NO_SPACE;
     case LMDB_TRUNCATED:
     case MDB_CORRUPTED:
-    case MDB_BAD_TXN: /* a prefetch has met a damaged page */
+    /* LMDB returns this code if an earlier call in the same transaction, such as a prefetch, met a
+     * damaged page. */
+    case MDB_BAD_TXN:
     case MDB_PAGE_NOTFOUND:
     case MDB_INVALID:
     case MDB_VERSION_MISMATCH:
@@ -127,7 +130,7 @@ static const char *advice(int code)
     case LMDB_TRUNCATED:
     case MDB_INVALID:
     case MDB_CORRUPTED:
-    case MDB_BAD_TXN: /* a prefetch has met a damaged page */
+    case MDB_BAD_TXN: /* An earlier call in the same transaction met a damaged page. */
     case MDB_PAGE_NOTFOUND:
     case MDB_VERSION_MISMATCH:
     case MDB_INCOMPATIBLE:
@@ -147,7 +150,8 @@ enum err storage_fail_code(char *message, int code, const char *what, const char
 {
     enum err err = lmdb_err(code);
     if (err == ERR_NOT_FOUND)
-        err = ERR_CORRUPT; /* a required item is missing */
+        /* Callers get here only if the item must exist, so its absence is damage. */
+        err = ERR_CORRUPT;
     if (err == ERR_NO_SPACE) {
         enum shortage shortage = lmdb_shortage(path);
         return storage_fail(message, err, "cannot %s %.300s: %s; %s and start again", what, path,
@@ -160,8 +164,8 @@ enum err storage_fail_code(char *message, int code, const char *what, const char
     return err;
 }
 
-/* LMDB would make a new environment where a file is missing or empty; ours are made only by
- * the creation of a data directory. */
+/* Fails if the data file is missing or empty.  LMDB would silently create a new environment there,
+ * and the node would have lost its votes and data. */
 static enum err must_exist(const char *path, char *message)
 {
     char file[ENV_PATH_MAX];
@@ -179,10 +183,12 @@ static enum err must_exist(const char *path, char *message)
 static int allocate_lock_file(const char *path)
 {
     int code = env_files_allocate_lock(path, "lock.mdb");
-    return lmdb_is_disk_full(code) ? code : 0; /* LMDB reports any other error */
+    /* Ignore other errors, which LMDB reports when it opens the file. */
+    return lmdb_is_disk_full(code) ? code : 0;
 }
 
-/* LMDB asserts that its pages make sense, and would abort. */
+/* LMDB calls this when one of its assertions fails, which means that a page is damaged.  Exit with
+ * advice, before LMDB aborts the process. */
 static void on_assertion(MDB_env *env, const char *what)
 {
     panic(EXIT_STATUS_CORRUPT, "a page in %s is damaged (%s); " DAMAGE_ADVICE, lmdb_path(env),
@@ -243,7 +249,8 @@ enum err lmdb_env_open(const char *path, uint64_t map_bytes, bool create, MDB_en
     return code == 0 ? err : storage_fail_code(message, code, "open", path);
 }
 
-/* LMDB's two getters fail only for NULL. */
+/* mdb_env_get_path and mdb_env_get_fd fail only if `env` is NULL, so their results are not
+ * checked. */
 const char *lmdb_path(MDB_env *env)
 {
     const char *path = "?";

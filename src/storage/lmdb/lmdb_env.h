@@ -9,49 +9,55 @@
 
 #include <lmdb.h>
 
-/* The named databases of the state: its tables, then the two that long_keys.c shares among them. */
+/* The state's environment has one LMDB database for each table, and two more that all tables share:
+ * one for long keys, and one for the parts of large values. */
 enum { DATABASE_LONG_KEYS = STATE_TABLES, DATABASE_PARTS, STATE_DATABASES };
 
 enum { ENV_DBS_MAX = STATE_DATABASES, ENV_READERS_MAX = 64, ENV_PATH_MAX = 4096 };
 
-/* In addition to LMDB's own codes and errno. */
+/* Our own error code for a data file that lacks pages at its end.  It collides neither with LMDB's
+ * codes nor with an errno. */
 enum { LMDB_TRUNCATED = -30700 };
 
-/* The only place where LMDB's codes (and errno's, which LMDB returns too) become ours. */
+/* Translates a code of LMDB, which may also be an errno, into an `enum err`. */
 enum err lmdb_err(int code);
 bool lmdb_is_disk_full(int code);
-/* Why lmdb_err last returned ERR_NO_SPACE on this thread, for a file under `path`.  Must be called
- * before files are removed. */
+/* Returns which resource had run out when lmdb_err last returned ERR_NO_SPACE on this thread.  It
+ * examines the file system of `path`, so call it before removing any files there. */
 enum shortage lmdb_shortage(const char *path);
 
-/* Formats `message` (STORAGE_MESSAGE_MAX bytes) and returns `err`. */
+/* Formats `message`, which has STORAGE_MESSAGE_MAX bytes, and returns `err`. */
 enum err storage_fail(char *message, enum err err, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-/* The same for a code of LMDB or errno: "cannot <what> <path>: <why>; <what to do>". */
+/* Returns the `enum err` for a code of LMDB or an errno, and sets `message` to "cannot <what>
+ * <path>: <reason>; <advice>". */
 enum err storage_fail_code(char *message, int code, const char *what, const char *path);
 
-/* The size of a map that the operator has not chosen. */
+/* Returns the size that a map has unless the operator chooses one. */
 uint64_t lmdb_map_default(void);
 
-/* Opens the environment in directory `path`, which must hold one already unless `create`. Full
- * synchronous commits, read transactions not tied to threads. `map_bytes` 0: the default; less if
- * the address space is too small. */
+/* Opens the LMDB environment in the directory `path`, which must exist unless `create` is true.
+ * Commits are fully synchronous, and read transactions are not tied to threads.  If `map_bytes` is
+ * 0, the map has the default size, or less if the address space is too small. */
 MUST_CHECK enum err lmdb_env_open(const char *path, uint64_t map_bytes, bool create, MDB_env **out,
                                   char *message);
-/* The same with further flags, and always with `create`.  Returns LMDB's code. */
+/* Opens or creates an environment as lmdb_env_open does, but with further `flags` for mdb_env_open.
+ * Returns 0 or LMDB's error code. */
 int lmdb_open_with(const char *path, unsigned flags, uint64_t map_bytes, MDB_env **out);
 
-/* One attempt at that, for a directory, or with MDB_NOSUBDIR a file.  `map_bytes` 0: as large as
- * the file says. */
+/* Opens an environment with exactly this map size, and does not retry with a smaller one.  If
+ * `map_bytes` is 0, LMDB uses the size that the file records.  With MDB_NOSUBDIR, `path` is the
+ * data file itself.  Returns 0 or LMDB's error code. */
 int lmdb_try_open(const char *path, unsigned flags, uint64_t map_bytes, MDB_env **out);
 
 const char *lmdb_path(MDB_env *env);
-int lmdb_fd(MDB_env *env); /* of the data file */
+int lmdb_fd(MDB_env *env); /* Returns LMDB's descriptor of the data file. */
 uint64_t lmdb_map_bytes(MDB_env *env);
 uint32_t lmdb_page_bytes(MDB_env *env);
 
-/* Writer thread: clears the slots of dead readers, and refreshes the loop's reader, so that neither
- * pins pages.  0 or LMDB's code. */
+/* Lets LMDB reuse the pages that finished readers still pin.  It clears the slots of dead
+ * processes, and moves the event loop's read transaction to the last commit.  Call it only on the
+ * writer thread.  Returns 0 or LMDB's error code. */
 int lmdb_release_readers(MDB_env *env);
 
 static inline MDB_val val_of(struct slice slice)

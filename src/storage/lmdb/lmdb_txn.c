@@ -41,8 +41,8 @@ MDB_dbi lmdb_txn_database(struct lmdb_txn *txn, const char *name, unsigned flags
     return dbi;
 }
 
-/* Changes come in the order of their keys, and a cursor stays on its page without a search from
- * the root. */
+/* Each database keeps one cursor for the whole transaction.  Changes come in key order, so the
+ * cursor is usually on the right page already, and LMDB need not search from the root. */
 MDB_cursor *lmdb_txn_cursor(struct lmdb_txn *txn, MDB_dbi dbi)
 {
     if (txn->code == 0 && txn->cursors[dbi] == NULL)
@@ -132,7 +132,9 @@ void lmdb_txn_fail(struct lmdb_txn *txn, int code)
     if (txn->code != 0 || code == 0)
         return;
     check(txn, code);
-    txn->code = code; /* not from LMDB, so EIO is true */
+    /* `check` may turn LMDB's EIO into ENOSPC.  This code comes from our caller, so keep it as it
+     * is. */
+    txn->code = code;
 }
 
 void lmdb_txn_clear(struct lmdb_txn *txn, MDB_dbi dbi)
@@ -160,7 +162,7 @@ int lmdb_txn_commit(struct lmdb_txn *txn)
         return txn->code;
     MDB_txn *ending = txn->txn;
     MDB_env *env = mdb_txn_env(ending);
-    txn->txn = NULL; /* mdb_txn_commit frees it even on failure */
+    txn->txn = NULL; /* mdb_txn_commit frees the transaction even if it fails. */
     int code = mdb_txn_commit(ending);
     txn->committing = true;
     check(txn, code == 0 ? loop_reader_refresh(env) : code);

@@ -19,51 +19,74 @@
 #include <lmdb.h>
 
 struct lmdb_txn {
-    MDB_txn *txn;    /* NULL once it has failed or ended */
-    int code;        /* of the first failure; 0: none */
-    bool committing; /* all changes were made, and the commit has begun */
-    bool appends;    /* new rows of every table are probably its last */
-    /* Open cursors, indexed by database handle (LMDB reserves two); or NULL.  Closed with `txn`. */
+    MDB_txn *txn; /* This is NULL once the transaction has failed or ended. */
+    int code;     /* The error code of the first call that failed, or 0 if none has. */
+    /* True once mdb_txn_commit has been called.  A `code` then comes from the commit, not from a
+     * change. */
+    bool committing;
+    /* The caller sets this if it adds rows in ascending order, so that table_put tries MDB_APPEND
+     * for every table. */
+    bool appends;
+    /* The cursor of each database, indexed by its handle, or NULL before its first use.  LMDB
+     * closes them when the transaction ends. */
     MDB_cursor *cursors[LMDB_RESERVED_HANDLES + ENV_DBS_MAX];
+    /* parts.c, which cuts large values into parts, keeps its state for one transaction here. */
     struct {
-        uint64_t swept;   /* the id of the record that was swept last; 0: none */
-        size_t leaf_used; /* bytes of the last leaf; 0: not known */
-    } parts;              /* for parts.c */
+        /* The id of the large value that this transaction last deleted from the history, or 0. */
+        uint64_t swept;
+        /* The bytes in use in the last leaf page of the database `parts`, or 0 if that is not
+         * known. */
+        size_t leaf_used;
+    } parts;
 };
 
 void lmdb_txn_begin(struct lmdb_txn *txn, MDB_env *env);
-/* `flags` of mdb_dbi_open; 0 after a failure. */
+/* Opens the database `name`, with the `flags` of mdb_dbi_open.  Returns 0 if the transaction has
+ * failed. */
 MDB_dbi lmdb_txn_database(struct lmdb_txn *txn, const char *name, unsigned flags);
-MDB_cursor *lmdb_txn_cursor(struct lmdb_txn *txn, MDB_dbi dbi); /* borrowed; NULL after a failure */
+/* Returns the transaction's cursor for `dbi`, which the caller must not close.  Returns NULL if the
+ * transaction has failed. */
+MDB_cursor *lmdb_txn_cursor(struct lmdb_txn *txn, MDB_dbi dbi);
 void lmdb_txn_put(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, struct slice value);
-/* Reserves a buffer for a value, to be filled before the next call; NULL after a failure.  `last`:
- * the key is probably greater than all others; then pages get full, which saves half of them. */
+/* Stores `key` with a value of `size` bytes, and returns the value's buffer, which the caller must
+ * fill before its next call.  Returns NULL if the transaction has failed.  Pass `last` if the key
+ * is probably greater than all others.  LMDB then fills each page completely, instead of splitting
+ * it in half. */
 unsigned char *lmdb_txn_reserve(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, size_t size,
                                 bool last);
-void lmdb_txn_delete(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key); /* need not exist */
-/* Moves *key to the first key >= *key.  Both results are valid until the next change.  False if no
- * such key exists, or after a failure. */
+/* Deletes `key`.  It is not an error if the key does not exist. */
+void lmdb_txn_delete(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key);
+/* Finds the first key >= *key, and returns its row in *key and *value.  Both are valid until the
+ * next change.  Returns false if there is no such key, or if the transaction has failed. */
 bool lmdb_txn_seek(struct lmdb_txn *txn, MDB_dbi dbi, struct slice *key, struct slice *value);
-/* The same for any operation of a cursor.  The row becomes the database's current one. */
+/* Moves the cursor of `dbi` with `op`, and returns the row there in *key and *value.  That row
+ * becomes the database's current row.  Returns false if there is none, or if the transaction has
+ * failed. */
 bool lmdb_txn_move(struct lmdb_txn *txn, MDB_dbi dbi, MDB_cursor_op op, struct slice *key,
                    struct slice *value);
-/* As lmdb_txn_reserve, for a new key.  If the key exists, its row becomes the current one, *old is
- * set to its value, and the result is NULL. */
+/* Works like lmdb_txn_reserve if `key` is new.  If the key exists, it changes nothing and returns
+ * NULL.  The existing row then becomes the database's current row, and *old is set to its value. */
 unsigned char *lmdb_txn_insert(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, size_t size,
                                bool last, struct slice *old);
+/* These two functions change the current row of `dbi`, which the last seek, move or insert has
+ * found. */
 void lmdb_txn_replace_current(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key,
                               struct slice value);
 void lmdb_txn_delete_current(struct lmdb_txn *txn, MDB_dbi dbi);
-void lmdb_txn_fail(struct lmdb_txn *txn, int code);     /* unless it has failed before */
-void lmdb_txn_clear(struct lmdb_txn *txn, MDB_dbi dbi); /* deletes all its keys */
-/* A row of `meta`, of the log or the state, with its checksum. */
+/* Aborts the transaction with the error `code`.  Does nothing if `code` is 0, or if the transaction
+ * has already failed. */
+void lmdb_txn_fail(struct lmdb_txn *txn, int code);
+/* Deletes all rows of the database, but keeps the database itself. */
+void lmdb_txn_clear(struct lmdb_txn *txn, MDB_dbi dbi);
+/* Stores a row in the `meta` table of the log or the state, and adds its checksum. */
 void lmdb_txn_put_meta(struct lmdb_txn *txn, MDB_dbi dbi, const struct meta_put *row);
 uint64_t lmdb_txn_used_bytes(struct lmdb_txn *txn, const MDB_dbi *dbis, size_t n);
-/* 0: the transaction is durable.  Otherwise the code of the first failure. */
+/* Commits the transaction, and returns 0 once it is durable.  Otherwise returns the error code of
+ * the first call that failed. */
 MUST_CHECK int lmdb_txn_commit(struct lmdb_txn *txn);
 
-/* Ends the process after a failed commit: the next commit could succeed although this one's data
- * never reached the disk.  `what` is "log" or "state". */
+/* Ends the process after a failed commit.  Continuing would be unsafe: the next commit could
+ * succeed although the data of this one never reached the disk.  `what` is "log" or "state". */
 _Noreturn void lmdb_txn_panic(MDB_env *env, int code, const char *what);
 
 #endif

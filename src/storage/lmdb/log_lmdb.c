@@ -1,8 +1,9 @@
-/* log_lmdb.c - the log in an LMDB environment: the databases `log` (log_row.h) and `meta`.
+/* log_lmdb.c - the log store on LMDB.  Its environment has two databases: `log` for the entries
+ * (log_row.h), and `meta` for the term, the vote and other rows of text.
  *
- * The writer thread owns the write transaction, and commits all queued jobs together.  A job
- * completes only after its commit is on the disk.  The loop thread reads durable data, in the
- * transaction that the writer has begun for it (loop_reader.h). */
+ * The writer thread commits all queued jobs in one transaction, and completes them only when that
+ * commit is on the disk.  The event loop reads only durable data, in a transaction that the writer
+ * thread has begun for it (loop_reader.h). */
 #include "../crash_point.h"
 #include "../datadir/datadir.h"
 #include "../files.h"
@@ -39,18 +40,22 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* The limit of one group commit: far below the 131,071 dirty pages at which LMDB starts to
- * spill. */
+/* A transaction takes no further jobs once its entries reach this size.  That is far below the
+ * 131,071 dirty pages at which LMDB would begin to write pages before the commit. */
 enum { TRANSACTION_BYTES_MAX = 64 * 1024 * 1024 };
 
 struct bounds {
-    raft_index compacted;   /* the base */
-    raft_index first, last; /* first > last: empty, last == compacted */
-    uint32_t next_row;      /* the number of the next row */
+    raft_index compacted; /* The index of the last entry that was compacted away, or 0. */
+    /* The indexes of the stored entries.  An empty log has first == compacted + 1 and last ==
+     * compacted. */
+    raft_index first, last;
+    uint32_t next_row; /* The sequence number that the next appended row gets. */
 };
 
+/* A request to defragment the log's file. */
 struct rewrite {
-    struct job_link link; /* in the writer's queue */
+    /* This link stands for the request in the writer thread's queue of jobs. */
+    struct job_link link;
     bool pending;
     enum err err;
     enum shortage shortage;
@@ -62,22 +67,30 @@ struct log_lmdb {
     struct log_store base;
     const struct data_directory *directory;
     char path[ENV_PATH_MAX];
-    MDB_env *env;      /* the writer's; differs from `reading` during a rewrite */
-    MDB_dbi log, meta; /* the same in both */
+    /* The environment that the writer thread uses.  After a defragmentation it is the new file,
+     * while `reading` is still the old file until the next drain. */
+    MDB_env *env;
+    MDB_dbi log, meta; /* These handles are valid in both `env` and `reading`. */
     struct rewrite rewrite;
-    struct job_link retire; /* the job that closes the replaced environment */
+    /* Queuing this link makes the writer thread close `retired`, the file that a defragmentation
+     * has replaced. */
+    struct job_link retire;
     MDB_env *retired;
     struct writer *writer;
     struct commit_stats stats;
     struct committer committer;
 
-    struct bounds bounds; /* the writer's, like the next */
-    bool single_pages;    /* for the rows of this transaction */
+    struct bounds bounds; /* Only the writer thread uses `bounds` and `single_pages`. */
+    /* True if this transaction must cut its rows into single pages, because the file has too few
+     * adjacent free pages. */
+    bool single_pages;
 
     struct pinned_pages pinned;
-    MDB_env *reading;   /* the loop's, like all below */
-    MDB_txn *txn;       /* during a read */
-    MDB_cursor *cursor; /* on `log`; renewed for each read */
+    /* The environment that the event loop reads.  Only the event loop uses this field and those
+     * below. */
+    MDB_env *reading;
+    MDB_txn *txn;       /* The read transaction, which is valid only during a read. */
+    MDB_cursor *cursor; /* A cursor on the database `log`, which is renewed for each read. */
 };
 
 static struct log_lmdb *self(struct log_store *store)
@@ -85,17 +98,19 @@ static struct log_lmdb *self(struct log_store *store)
     return (struct log_lmdb *)store;
 }
 
-/* ---- rewriting: copies the log, verifies the copy, and renames it over the original.
+/* ---- Defragmenting: copy the log, verify the copy, and rename it over the original.
  *
- * Both files have the same rows, so a crash may leave either.  The rename is durable before the
- * next commit, which only the new file gets. */
+ * Both files have the same rows, so it does not matter which one a crash leaves.  The rename is
+ * durable before the next commit, which goes only to the new file. */
 
 #define COPY_FILE "copy.mdb"
 #define COPY_LOCK_FILE "copy.lock"
 
-enum { SPARE_BYTES = DISK_RESERVE_BYTES / 8 }; /* for deletes, if the disk fills right afterwards */
+/* The copy gets this much spare space, so that the log can still delete entries if the disk fills
+ * up right afterwards. */
+enum { SPARE_BYTES = DISK_RESERVE_BYTES / 8 };
 
-/* Removes the copy that a failure or a crash has left.  0 or errno. */
+/* Removes a copy of the log that a failure or a crash has left behind.  Returns 0 or an errno. */
 static int remove_copy(const char *path)
 {
     int code = 0;
@@ -129,7 +144,9 @@ static enum err copy_log(MDB_env *env, const char *path, uint64_t used_bytes)
     struct bulk_load load;
     const struct page_visitor visitor = { copy_database, copy_row, .arg = &load };
     int code = remove_copy(path);
-    if (code == 0) /* after the rename, a lack of space would end the process */
+    /* Allocate the new lock file now.  After the rename, a lack of space for it would end the
+     * process. */
+    if (code == 0)
         code = env_files_allocate_lock(path, COPY_LOCK_FILE);
     if (code != 0)
         return lmdb_err(code);
@@ -143,9 +160,12 @@ static enum err copy_log(MDB_env *env, const char *path, uint64_t used_bytes)
     return err;
 }
 
-/* The new environment gets a lock file of its own, because the old one stays open for a moment.
- * LMDB opens that file first, so in this order no tool pairs the new lock with the old data.
- * After OK, `env` still reads the old file, and must not be written.  An error changes nothing. */
+/* Replaces the log's files by a packed copy.  After OK, `env` still reads the old file, and must
+ * not be written again.  After an error, nothing has changed.
+ *
+ * The copy gets a new lock file, because the old environment stays open for a moment.  The data
+ * file is renamed before the lock file, and LMDB opens them in the opposite order.  So a tool that
+ * opens the log meanwhile never combines the new lock file with the old data. */
 static enum err log_rewrite(MDB_env *env, const char *path, uint64_t used_bytes,
                             enum shortage *shortage)
 {
@@ -165,7 +185,7 @@ static enum err log_rewrite(MDB_env *env, const char *path, uint64_t used_bytes,
     return OK;
 }
 
-/* ---- writing, on the writer's thread */
+/* ---- Writing, on the writer thread */
 
 static void erase_all(struct log_lmdb *log, struct lmdb_txn *txn)
 {
@@ -185,7 +205,8 @@ static void erase_from(struct log_lmdb *log, struct lmdb_txn *txn, raft_index fi
     }
 }
 
-/* Compacts the log.  New entries reuse the freed pages. */
+/* Compacts the log up to job->base.  The file does not shrink, but new entries reuse the freed
+ * pages. */
 static void move_base(struct log_lmdb *log, struct lmdb_txn *txn, const struct log_job *job)
 {
     if (job->base <= log->bounds.compacted)
@@ -205,7 +226,8 @@ static void move_base(struct log_lmdb *log, struct lmdb_txn *txn, const struct l
     crash_point("log: head erased");
 }
 
-/* Adds the entries' size to *bytes, the transaction's total. */
+/* Replaces the log's entries from job->first on by those of the job, and adds their size to
+ * *bytes. */
 static void write_entries(struct log_lmdb *log, struct lmdb_txn *txn, const struct log_job *job,
                           uint64_t *bytes)
 {
@@ -245,13 +267,16 @@ static bool sets_aside(const struct job_link *link)
     return ((const struct log_job *)link)->set_aside.what != SET_ASIDE_NOTHING;
 }
 
-/* False: the job must wait for space. */
+/* Copies the entries that `job` is about to erase to a separate folder, for the operator.  Returns
+ * false if the disk has no space for the copy, so that the job must wait. */
 static bool set_aside(struct log_lmdb *log, struct log_job *job)
 {
     char message[STORAGE_MESSAGE_MAX];
     enum err err = set_aside_entries(log->directory, log->env, log->log, &job->set_aside, message);
     if (err == OK)
-        job->set_aside.what = SET_ASIDE_NOTHING; /* the job may still have to wait */
+        /* The job itself may still have to wait for space.  Its retry must not make the copy
+         * again. */
+        job->set_aside.what = SET_ASIDE_NOTHING;
     else if (err != ERR_NO_SPACE)
         panic(err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_IO, "%s", message);
     else if (!log->committer.blocked)
@@ -262,7 +287,8 @@ static bool set_aside(struct log_lmdb *log, struct log_job *job)
     return err == OK;
 }
 
-/* The jobs of one transaction (group commit). */
+/* The jobs that are written in one transaction (group commit): those from `first` up to, but
+ * excluding, `end`. */
 struct group {
     struct log_lmdb *log;
     struct bounds before;
@@ -276,7 +302,8 @@ static uint64_t build_group(void *arg, struct lmdb_txn *txn, enum attempt attemp
     struct log_lmdb *log = group->log;
     log->bounds = group->before;
     log->single_pages = attempt >= ATTEMPT_SINGLE_PAGES;
-    bool alone = attempt >= ATTEMPT_ALL_SPACE; /* the jobs did not fit together */
+    /* The earlier attempts lacked space for the whole group, so write only its first job. */
+    bool alone = attempt >= ATTEMPT_ALL_SPACE;
     group->entries = group->bytes = 0;
     group->end = group->first;
     do {
@@ -288,7 +315,9 @@ static uint64_t build_group(void *arg, struct lmdb_txn *txn, enum attempt attemp
              group->bytes < memory_budget(TRANSACTION_BYTES_MAX));
     group->used = lmdb_txn_used_bytes(txn, (MDB_dbi[]){ log->log, log->meta }, 2);
     crash_point("log: before commit");
-    return group->entries > 0 ? group->used : 0; /* a full log can still vote, and be compacted */
+    /* Returning 0 lets the transaction use the file's last reserve.  Jobs without entries may do
+     * that, so that a node with a full log can still vote and compact. */
+    return group->entries > 0 ? group->used : 0;
 }
 
 static void write_jobs(struct log_lmdb *log, struct job_list *jobs, struct job_list *done)
@@ -308,7 +337,8 @@ static void write_jobs(struct log_lmdb *log, struct job_list *jobs, struct job_l
     commit_stats_add(&log->stats, group.entries, group.bytes, log->committer.commit_us, group.used);
 }
 
-/* 0 or LMDB's code. */
+/* Opens the two databases of log->env, and prepares the environment for reading and writing.
+ * Returns 0 or LMDB's error code. */
 static int open_databases(struct log_lmdb *log, MDB_dbi *entries, MDB_dbi *meta)
 {
     struct lmdb_txn txn;
@@ -352,7 +382,8 @@ static void work(void *arg, struct job_list *jobs, struct job_list *done)
     if (link == &log->rewrite.link) {
         log->rewrite.err = replace_file(log);
     } else {
-        lmdb_env_close(log->retired); /* frees the disk's blocks, which takes time */
+        /* Closing the removed file frees its disk blocks, which is too slow for the event loop. */
+        lmdb_env_close(log->retired);
         log->retired = NULL;
     }
     STAILQ_INSERT_TAIL(done, link, next);
@@ -393,7 +424,8 @@ static void close_cursor(struct log_lmdb *log)
     log->cursor = NULL;
 }
 
-/* The loop changes to the new file before it learns of any write that only that file has. */
+/* The queue is in order.  So after a defragmentation, the event loop switches to the new file
+ * before it sees any completed job that only the new file contains. */
 static void log_drain(struct log_store *store, log_done_fn *done, void *arg)
 {
     struct log_lmdb *log = self(store);
@@ -415,7 +447,7 @@ static void log_drain(struct log_store *store, log_done_fn *done, void *arg)
     }
 }
 
-/* ---- reading, on the loop's thread */
+/* ---- Reading, on the event loop's thread */
 
 static enum err begin(struct log_lmdb *log)
 {
@@ -442,7 +474,9 @@ static enum err read_rows(struct log_lmdb *log, struct log_joiner *joiner, raft_
     page_waits_begin();
     int code = log_joiner_read(joiner, log->cursor, first, &row);
     for (; code == 0; code = log_joiner_read(joiner, log->cursor, 0, &row)) {
-        if (row.first > index || row.last < index) /* compacted, or a hole */
+        /* The row does not hold the expected entry.  If that is the first one, it has been
+         * compacted.  A later one means a gap in the log. */
+        if (row.first > index || row.last < index)
             return index == first ? ERR_NOT_FOUND : ERR_CORRUPT;
         while (row.first < index)
             log_row_take(&row);
@@ -488,7 +522,8 @@ static bool take_term(void *term, raft_index index, struct slice bytes)
 static enum err term_at(void *log, raft_index index, raft_term *term)
 {
     enum err err = read_from(log, index, take_term, term);
-    return err == ERR_NOT_FOUND ? ERR_CORRUPT : err; /* a hole */
+    /* The index lies within the log's bounds, so a missing entry is damage. */
+    return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
 }
 
 static enum err get_number(struct log_lmdb *log, const char *key, uint64_t *number)
@@ -503,13 +538,14 @@ static enum err get_base(struct log_lmdb *log, raft_index *base, raft_term *base
     *base = *base_term = 0;
     enum err err = get_number(log, "base_index", base);
     if (err == ERR_NOT_FOUND)
-        return OK; /* nothing was ever compacted */
+        return OK; /* The row is absent if the log was never compacted. */
     if (err == OK)
         err = get_number(log, "base_term", base_term);
     return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
 }
 
-/* Finds the first and last entry, and checks that there is no gap after the base. */
+/* Finds the first and the last entry, and checks that the first one directly follows `base`, the
+ * last compacted entry. */
 static enum err find_bounds(struct log_lmdb *log, raft_index base, raft_index *first,
                             raft_index *last, uint32_t *next_row)
 {
@@ -556,7 +592,9 @@ static enum err log_meta_get(struct log_store *store, const char *key, char *out
     log->txn = loop_reader_begin(log->reading);
     enum err err = meta_get_row(log->txn, log->meta, key, out);
     loop_reader_end(log->reading);
-    if (err != OK && err != ERR_NOT_FOUND) /* no caller may take it for absent */
+    /* Exit instead of returning an error, so that no caller can mistake a damaged row for an absent
+     * one. */
+    if (err != OK && err != ERR_NOT_FOUND)
         panic(err == ERR_IO ? EXIT_STATUS_IO : EXIT_STATUS_CORRUPT,
               "cannot read the row \"%s\" of meta in %s: %s; " DAMAGE_ADVICE, key, log->path,
               err_text(err));
@@ -578,7 +616,7 @@ static void log_stats_get(struct log_store *store, struct log_stats *out)
     out->space.blocked = log->committer.blocked;
 }
 
-/* ---- opening and closing */
+/* ---- Opening and closing */
 
 static void log_close(struct log_store *store)
 {
@@ -592,7 +630,8 @@ static void log_close(struct log_store *store)
     close_cursor(log);
     if (log->retired != NULL)
         lmdb_env_close(log->retired);
-    if (log->reading != log->env) /* rewritten, but the completion was not delivered */
+    /* The log was defragmented, but the event loop has not switched to the new file yet. */
+    if (log->reading != log->env)
         lmdb_env_close(log->reading);
     if (log->env != NULL)
         lmdb_env_close(log->env);
@@ -612,7 +651,8 @@ static const struct log_store_ops ops = {
     .close = log_close,
 };
 
-/* Opens the databases, and reads the bounds and the bytes in use. */
+/* Opens the databases, removes the leftovers of an interrupted defragmentation, and finds the log's
+ * first and last entry. */
 static enum err load(struct log_lmdb *log, char *message)
 {
     int code = open_databases(log, &log->log, &log->meta);

@@ -1,5 +1,6 @@
-/* log_row.c - packs log entries into rows.  A row needs no checksum of its own: a wrong count or
- * size yields records that do not match theirs. */
+/* log_row.c - packs log entries into LMDB rows, and unpacks them.  A row needs no checksum of its
+ * own.  If a count or a size in it is damaged, the records that are cut from it do not match their
+ * checksums. */
 #include "log_row.h"
 
 #include "../lmdb_internals/page_access.h"
@@ -13,6 +14,7 @@
 
 enum { FIELD_SIZE = 4, HEADER_SIZE = 2 * FIELD_SIZE, INDEX_SIZE = 8 };
 
+/* A copy of a row that was stored in several parts. */
 struct joined_row {
     struct joined_row *older;
     raft_index last;
@@ -33,7 +35,7 @@ raft_index log_key_index(struct slice key)
     return key.size == LOG_KEY_SIZE ? big_endian_get(key.data, INDEX_SIZE) : 0;
 }
 
-/* ---- reading */
+/* ---- Reading rows */
 
 struct slice log_row_take(struct log_row *row)
 {
@@ -76,12 +78,15 @@ enum err log_joiner_add(struct log_joiner *joiner, struct slice key, struct slic
     if (last == 0)
         return ERR_CORRUPT;
     uint64_t part = big_endian_get((const char *)key.data + INDEX_SIZE, LOG_KEY_SIZE - INDEX_SIZE);
-    uint32_t parts = LOG_PART_LAST - (uint32_t)part + 1; /* from this one on */
+    /* This counts the row's remaining parts, including the current one. */
+    uint32_t parts = LOG_PART_LAST - (uint32_t)part + 1;
     if (expected == 0 && parts == 1)
         return decode(last, 1, value, out) ? OK : ERR_CORRUPT;
 
     struct joined_row *row = joiner->rows;
-    if (expected == 0) { /* no part is larger than the first */
+    /* This is a row's first part.  No later part is larger, so `parts` times its size is enough for
+     * the whole row. */
+    if (expected == 0) {
         if ((parts - 1) * value.size > HEADER_SIZE + FIELD_SIZE + RECORD_SIZE_MAX)
             return ERR_CORRUPT;
         row = memory_new(sizeof *row + parts * value.size);
@@ -145,15 +150,18 @@ int log_rows_bounds(MDB_cursor *cursor, raft_index *first, raft_index *last, uin
     return (uint32_t)stat.ms_entries == *next_number - oldest.number ? 0 : MDB_CORRUPTED;
 }
 
-/* ---- writing */
+/* ---- Writing rows */
 
-/* Fills the parts of one row, in order. */
+/* Writes the bytes of one row in order, and starts a new part whenever the current one is full. */
 struct row_writer {
     struct lmdb_txn *txn;
     MDB_dbi dbi;
     raft_index last;
-    size_t part_size, unreserved; /* bytes of the row */
-    unsigned char *at;            /* in the current part */
+    /* The largest size of a part, and the bytes of the row for which no part has been started
+     * yet. */
+    size_t part_size, unreserved;
+    /* The next byte to write in the current part, which has `free_bytes` left. */
+    unsigned char *at;
     size_t free_bytes;
 };
 
@@ -214,7 +222,8 @@ void log_rows_append(struct lmdb_txn *txn, MDB_dbi dbi, uint32_t *number, const 
     }
 }
 
-/* Deletes each row whose last entry is in this range.  Returns the highest such entry, or 0. */
+/* Deletes each row whose last entry has an index from `first` to `last`.  Returns the index of the
+ * last entry that it deleted, or 0 if it deleted none. */
 static raft_index delete_rows(struct lmdb_txn *txn, MDB_dbi dbi, raft_index first, raft_index last)
 {
     unsigned char buf[LOG_KEY_SIZE];
@@ -222,7 +231,8 @@ static raft_index delete_rows(struct lmdb_txn *txn, MDB_dbi dbi, raft_index firs
     raft_index deleted = 0;
     for (; lmdb_txn_seek(txn, dbi, &key, &value) && log_key_index(key) <= last; key = from) {
         if (key.size != LOG_KEY_SIZE || slice_compare(key, from) <= 0) {
-            lmdb_txn_fail(txn, MDB_CORRUPTED); /* the keys do not ascend */
+            /* The key is malformed or out of order, so a page is damaged. */
+            lmdb_txn_fail(txn, MDB_CORRUPTED);
             break;
         }
         deleted = log_key_index(key);
@@ -232,7 +242,8 @@ static raft_index delete_rows(struct lmdb_txn *txn, MDB_dbi dbi, raft_index firs
     return deleted;
 }
 
-/* The row that holds this entry.  False: `txn` has failed; a missing row fails it. */
+/* Reads the row that holds the entry `index` into *out.  If that is impossible, fails `txn` and
+ * returns false. */
 static bool find(struct lmdb_txn *txn, MDB_dbi dbi, struct log_joiner *joiner, raft_index index,
                  struct log_row *out)
 {
@@ -244,8 +255,10 @@ static bool find(struct lmdb_txn *txn, MDB_dbi dbi, struct log_joiner *joiner, r
     return false;
 }
 
-/* Replaces a row that was just found by its first or its last entries, in single pages, which even
- * a full log has.  Returns the number of the next row. */
+/* Replaces `row`, which was just read, by a row with only its entries `first` to `last`.  Those
+ * must be at the row's beginning or its end.  The new row is stored in parts of one page, because a
+ * full log may have no adjacent free pages.  Returns the `number` that the following row must
+ * have. */
 static uint32_t cut(struct lmdb_txn *txn, MDB_dbi dbi, struct log_row row, raft_index first,
                     raft_index last)
 {
@@ -255,7 +268,8 @@ static uint32_t cut(struct lmdb_txn *txn, MDB_dbi dbi, struct log_row row, raft_
     while (rest.first <= last)
         log_row_take(&rest);
     row.records.size -= rest.records.size;
-    struct blob *kept = blob_copy(row.records); /* the delete may free its pages */
+    /* Copy the records, because deleting the old row may free their pages. */
+    struct blob *kept = blob_copy(row.records);
     struct row_writer writer = { txn, dbi, last, .unreserved = HEADER_SIZE + row.records.size,
                                  .part_size = single_page_size(txn) };
     uint32_t next = row.number + (last == row.last ? row.parts : parts_left(&writer));

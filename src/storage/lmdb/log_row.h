@@ -1,15 +1,18 @@
-/* log_row.h - a row of the database `log`: consecutive entries, under the index of the last one.
+/* log_row.h - the rows of the LMDB database `log`.  A row holds consecutive log entries, and is
+ * stored under the index of its last entry.  Its value is, with sizes in bytes:
  *
- *     number (4)   count (4)   size (4), record   size (4), record   ...
+ *       number (4)   count (4)   size (4), record   size (4), record   ...
  *
- * LMDB gives a large value whole pages, which must be adjacent.  Entries that share a row waste
- * less of those pages, and reach the disk in one write.  A file that cannot grow may have only
- * scattered free pages, so a row can also be stored in parts of one page.  A part's key is
+ * LMDB rounds a large value up to whole pages, which must be adjacent.  Entries that share a row
+ * waste less of those pages, and reach the disk in one write.  But a file that cannot grow may have
+ * only scattered free pages.  So a row can also be cut into parts of one page each.  An uncut row
+ * counts as one part.  The LMDB key of a part is, in big-endian:
  *
- *     index (8)   65,535 minus the parts that follow (2)        both big-endian
+ *       index of the row's last entry (8)   65,535 minus the number of parts that follow (2)
  *
- * Parts are numbered consecutively, modulo 2^32, and a row has the number of its first.  So the
- * first and the last row show whether one is missing in between. */
+ * All parts in the log are numbered consecutively, modulo 2^32, and a row's `number` is that of its
+ * first part.  So the first and the last row tell how many parts the database must have, and a lost
+ * row is noticed without a scan. */
 #ifndef STORAGE_LMDB_LOG_ROW_H
 #define STORAGE_LMDB_LOG_ROW_H
 
@@ -23,8 +26,8 @@
 
 #include <lmdb.h>
 
-/* 16 pages with LMDB's header, so that later rows fit into the holes that freed ones leave.  A row
- * with a single entry may be larger. */
+/* A full row takes exactly 16 pages of 4 KiB, including LMDB's page header.  This limit lets new
+ * rows fit into the gaps that deleted rows leave.  Only a row with a single entry may be larger. */
 enum {
     LOG_ROW_SIZE_MAX = 64 * 1024 - LMDB_PAGE_HEADER_BYTES,
     LOG_KEY_SIZE = 10,
@@ -32,43 +35,55 @@ enum {
 };
 
 struct log_row {
+    /* The sequence number of the row's first part, and how many parts the row is stored in. */
     uint32_t number, parts;
-    raft_index first, last; /* the entries in `records`; first > last: none */
-    struct slice records;   /* with their sizes */
+    /* The indexes of the entries that are left in `records`.  If none is left, first > last. */
+    raft_index first, last;
+    struct slice records; /* The encoded entries, each preceded by its size in 4 bytes. */
 };
 
-/* Part 0 finds the beginning of the row that holds the entry. */
+/* Encodes an LMDB key of the log in `out`, and returns it.  To find the row that holds the entry
+ * `index`, search for the first key at or after the one with `part` 0. */
 struct slice log_key(raft_index index, unsigned part, unsigned char out[LOG_KEY_SIZE]);
-raft_index log_key_index(struct slice key); /* 0 if the key has the wrong size */
+/* Returns the entry index in an LMDB key of the log, or 0 if the key has the wrong size. */
+raft_index log_key_index(struct slice key);
 
-/* Joins parts to rows, and owns the bytes of those that had several.  Starts zeroed. */
+/* Joins the parts in which a row of the log may be stored.  It owns a copy of each row that had
+ * several parts, until log_joiner_clear.  Zero this struct before its first use. */
 struct log_joiner {
-    struct joined_row *rows; /* the newest first */
-    uint32_t missing;        /* parts of the newest */
+    struct joined_row *rows; /* The list of the copied rows, newest first. */
+    uint32_t missing;        /* How many parts of the newest row have not been added yet. */
 };
 
-/* Takes the next part.  ERR_NOT_FOUND: more must follow; ERR_CORRUPT: the row is malformed.  After
- * OK each record of *out can be taken, but is not verified. */
+/* Adds the next LMDB key and value of the log.  Returns OK if they complete a row, which is then in
+ * *out; the checksums of its records are not verified yet.  Returns ERR_NOT_FOUND if the row needs
+ * more parts, and ERR_CORRUPT if it is malformed. */
 enum err log_joiner_add(struct log_joiner *joiner, struct slice key, struct slice value,
                         struct log_row *out);
-/* The row with the entry `index`, or the next one; 0: the row after the cursor.  LMDB's code. */
+/* Reads the first row whose last entry is at or after `index`.  If `index` is 0, reads the row
+ * after the cursor's position.  Returns 0 or LMDB's error code. */
 int log_joiner_read(struct log_joiner *joiner, MDB_cursor *cursor, raft_index index,
                     struct log_row *out);
-void log_joiner_clear(struct log_joiner *joiner); /* frees its rows */
+/* Frees the copied rows, which invalidates their records.  The joiner can then be used again. */
+void log_joiner_clear(struct log_joiner *joiner);
 
-struct slice log_row_take(struct log_row *row); /* removes the first record, and returns it */
+/* Removes the first record from `row`, which must not be empty, and returns that record. */
+struct slice log_row_take(struct log_row *row);
 
-/* Appends the job's entries, and advances *number. */
+/* Appends the job's entries to the log.  *number is the sequence number for the first new row, and
+ * is advanced.  With `single_pages`, each row is cut into parts of one page. */
 void log_rows_append(struct lmdb_txn *txn, MDB_dbi dbi, uint32_t *number, const struct log_job *job,
                      bool single_pages);
-/* Deletes the entries up to this index.  Reads a row only if part of it remains. */
+/* Deletes the entries from the beginning of the log up to the index `last`.  It reads a row's
+ * contents only if some of the row's entries remain. */
 void log_rows_drop(struct lmdb_txn *txn, MDB_dbi dbi, raft_index last);
-/* Deletes the entries from `first` to `last`, which ends the log.  Returns the number of the next
- * row. */
+/* Deletes the entries from `first` to `last`, which must be the log's last entry.  Returns the
+ * sequence number for the next row that is appended. */
 uint32_t log_rows_truncate(struct lmdb_txn *txn, MDB_dbi dbi, raft_index first, raft_index last);
 
-/* The first and last entry under a cursor, and the number of the next row.  LMDB's code:
- * MDB_NOTFOUND if there are none, MDB_CORRUPTED if a row is missing. */
+/* Finds the indexes of the log's first and last entry, and the sequence number for the next row.
+ * Returns 0 or LMDB's error code: MDB_NOTFOUND if the log is empty, and MDB_CORRUPTED if a row is
+ * missing. */
 int log_rows_bounds(MDB_cursor *cursor, raft_index *first, raft_index *last, uint32_t *next_number);
 
 #endif

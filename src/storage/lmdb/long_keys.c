@@ -1,21 +1,23 @@
-/* long_keys.c - stores a long key as a path of segments, which keeps the order of keys however many
- * of them share a prefix.
+/* long_keys.c - stores a long key as a path of segments.  That keeps all keys in bytewise order,
+ * however many of them share a prefix.
  *
  * With segments of 4 bytes instead of 448, the keys "abcd", "abcdef" and "abcdefghi" would be:
  *
- *     the table    abcd           -> value
- *                  abcd +         -> A = SHA-256(table, "abcd")      a link
- *     long_keys    A ef           -> table, "abcdef", value          a leaf
- *                  A efgh +       -> B = SHA-256(A, "efgh")          a link
- *                  B i            -> table, "abcdefghi", value       a leaf
+ *       the table    abcd           -> value
+ *                    abcd +         -> A = SHA-256(table, "abcd")      a link
+ *       long_keys    A ef           -> table, "abcdef", value          a leaf
+ *                    A efgh +       -> B = SHA-256(A, "efgh")          a link
+ *                    B i            -> table, "abcdefghi", value       a leaf
  *
- * A link is one byte longer than any segment, so it sorts directly after its own segment, where
- * the keys that continue it belong.  A cursor follows the links.  A get computes the ids and reads
- * only the leaf.  A leaf repeats the whole key, so that readers get it in one piece without a copy.
- * A link exists exactly as long as it has children.
+ * In this file, "link" and "leaf" mean these two kinds of rows, and not LMDB's pages.  A link's key
+ * is one byte longer than any segment.  So it sorts directly after its own segment, where the keys
+ * that continue that segment belong.  A cursor follows the links.  A get computes the ids itself,
+ * and reads only the leaf.  A leaf repeats the whole key, so that readers get the key in one piece
+ * without a copy.  A link exists exactly as long as it has children.
  *
- * A row that is too large to share a page, with a key of any length, has only an id as its value.
- * The record with that id (parts.h) has the format of a leaf, so it can be verified by itself. */
+ * This file also handles values that are too large to share a page, with keys of any length.  Such
+ * a row holds only the id of a record in the database `parts` (parts.h).  That record has the
+ * format of a leaf, so it can be verified by itself. */
 #include "long_keys.h"
 
 #include "../lmdb_internals/page_access.h"
@@ -40,9 +42,10 @@ enum {
 _Static_assert(ROW_KEY_MAX <= 511 && ID_SIZE == SHA256_DIGEST_LENGTH, "LMDB's limit; an id");
 _Static_assert(STATE_KEY_MAX <= UINT16_MAX && STATE_TABLES <= UINT8_MAX, "a leaf's header");
 
-/* ---- rows */
+/* ---- Encoding and decoding rows */
 
-/* `parent` is an id, or the number of the table for the first segment. */
+/* Computes the id under which the keys that continue `segment` are stored.  `parent` is the id of
+ * the previous segment or, for a key's first segment, the number of the table. */
 static void derive_id(struct slice parent, const void *segment, unsigned char id[ID_SIZE])
 {
     SHA256_CTX context;
@@ -52,8 +55,9 @@ static void derive_id(struct slice parent, const void *segment, unsigned char id
     SHA256_Final(id, &context);
 }
 
-/* The LMDB key for segment number `depth` of `key`: a link if more follows.  `id` is that of the
- * parent, and unused at depth 0. */
+/* Builds the LMDB key for segment number `depth` of `key`.  It consists of `id`, which identifies
+ * the earlier segments and is omitted at depth 0, then the segment, and then LINK_MARKER if `key`
+ * has more segments. */
 static struct slice row_key(const void *id, struct slice key, size_t depth,
                             unsigned char out[ROW_KEY_MAX])
 {
@@ -66,11 +70,12 @@ static struct slice row_key(const void *id, struct slice key, size_t depth,
     return slice_of(out, at + size);
 }
 
-/* The rows that lead to one long key. */
+/* The ids that are needed to find the LMDB row of each segment of one long key. */
 struct path {
     struct slice key;
-    size_t leaf;                                  /* its depth */
-    unsigned char ids[KEY_SEGMENTS_MAX][ID_SIZE]; /* of the parent at each depth, from 1 on */
+    size_t leaf; /* The number of the key's last segment, whose row holds the value. */
+    /* ids[d] is the id with which the LMDB key of segment d begins.  ids[0] is unused. */
+    unsigned char ids[KEY_SEGMENTS_MAX][ID_SIZE];
     unsigned char buf[ROW_KEY_MAX];
 };
 
@@ -86,7 +91,7 @@ static void path_init(struct path *path, enum state_table table, struct slice ke
     }
 }
 
-/* Valid until the next call. */
+/* Returns the LMDB key for segment number `depth`.  The result is valid until the next call. */
 static struct slice path_row(struct path *path, size_t depth)
 {
     return row_key(path->ids[depth], path->key, depth, path->buf);
@@ -106,7 +111,8 @@ static bool decode_leaf(struct slice leaf, struct table_row *out)
     return true;
 }
 
-/* Sets *copy even if it fails. */
+/* Reads the large row that has `id` in the database `parts`, and returns false if it is damaged.
+ * *out points into *copy, which the caller must release even after a failure. */
 static bool read_parts(MDB_txn *txn, const MDB_dbi *dbis, struct slice id, struct table_row *out,
                        struct blob **copy, struct parts_reader *parts)
 {
@@ -119,7 +125,7 @@ static bool is_child(MDB_val key, const void *id)
     return key.mv_size > ID_SIZE && memcmp(key.mv_data, id, ID_SIZE) == 0;
 }
 
-/* ---- single keys */
+/* ---- Reading and writing single keys */
 
 static int get_long(MDB_txn *txn, MDB_dbi long_keys, enum state_table table, struct slice key,
                     struct slice *stored)
@@ -190,7 +196,9 @@ static void write_parts(struct lmdb_txn *txn, const MDB_dbi *dbis,
                 sizeof header + change->key.size + change->value.size + sum_size, id);
 }
 
-/* `value` is that of a row which is about to be replaced or deleted.  False: it has no parts. */
+/* `value` is the stored value of a row that is about to be replaced or deleted.  If it is the id of
+ * a large value, this function deletes that value's parts, copies the id to `id`, and returns
+ * true. */
 static bool delete_parts(struct lmdb_txn *txn, const MDB_dbi *dbis, struct slice value,
                          unsigned char id[PARTS_ID_SIZE])
 {
@@ -201,7 +209,8 @@ static bool delete_parts(struct lmdb_txn *txn, const MDB_dbi *dbis, struct slice
     return true;
 }
 
-/* Writes the LMDB row with the key `row`, which holds the change's value. */
+/* Stores the change's value under the LMDB key `row`.  A value that is too large goes to the
+ * database `parts`, and the row gets only its id. */
 static void put_row(struct lmdb_txn *txn, const MDB_dbi *dbis, MDB_dbi dbi, struct slice row,
                     const struct state_change *change)
 {
@@ -234,8 +243,10 @@ static void put_row(struct lmdb_txn *txn, const MDB_dbi *dbis, MDB_dbi dbi, stru
     }
 }
 
-/* Gaps in the leaves of `parts` are never filled, so deleting every other record would free no
- * page.  The records between two gaps are written again instead of their half-empty leaves. */
+/* Called after the record `deleted` was removed from the database `parts`.  New records go to the
+ * end of that database, so the gaps in its pages are never filled, and deleting every second record
+ * would free no page.  So this function moves the few records between two nearby gaps to the end,
+ * which lets LMDB free their pages. */
 static void close_gap(struct lmdb_txn *txn, const MDB_dbi *dbis, const unsigned char *deleted)
 {
     unsigned char ids[PARTS_STRANDED_MAX][PARTS_ID_SIZE];
@@ -272,7 +283,9 @@ static void put_long(struct lmdb_txn *txn, const MDB_dbi *dbis, const struct sta
     size_t depth = path.leaf;
     while (depth > 0 && !has_children(txn, dbis, path.ids[depth]))
         depth--;
-    for (; depth < path.leaf; depth++) /* the missing links */
+    /* Create the rows that link each segment to the next, from the first one that does not exist
+     * yet. */
+    for (; depth < path.leaf; depth++)
         lmdb_txn_put(txn, database_at(dbis, table, depth), path_row(&path, depth),
                      slice_of(path.ids[depth + 1], ID_SIZE));
     put_row(txn, dbis, dbis[DATABASE_LONG_KEYS], path_row(&path, depth), change);
@@ -302,7 +315,7 @@ void table_delete(struct lmdb_txn *txn, const MDB_dbi *dbis, enum state_table ta
     }
 }
 
-/* ---- cursors */
+/* ---- Cursors */
 
 int table_cursor_open(struct table_cursor *cursor, MDB_txn *txn, MDB_dbi table, const MDB_dbi *dbis)
 {
@@ -339,7 +352,7 @@ void table_cursor_join(struct table_cursor *cursor)
         cursor->stored = row.stored;
 }
 
-/* The LMDB row that a cursor has reached at its depth, if `code` is 0. */
+/* The result of moving an LMDB cursor.  `key` and `value` are valid only if `code` is 0. */
 struct position {
     int code;
     MDB_val key, value;
@@ -360,7 +373,7 @@ static void move(struct table_cursor *cursor, struct position *at, MDB_cursor_op
     at->code = mdb_cursor_get(lmdb_cursor(cursor), &at->key, &at->value, op);
 }
 
-/* To the first row >= `row`, or the last row <= `row`. */
+/* Moves to the first LMDB key >= `row`, or with `backward` to the last LMDB key <= `row`. */
 static void move_to(struct table_cursor *cursor, struct position *at, struct slice row,
                     bool backward)
 {
@@ -372,7 +385,8 @@ static void move_to(struct table_cursor *cursor, struct position *at, struct sli
         move(cursor, at, MDB_PREV);
 }
 
-/* Goes one level down from the link at `at`.  The caller then moves to one of its children. */
+/* `at` is on a link, the row that leads to all long keys that continue one segment.  This function
+ * goes down one level, to those keys.  The caller must then move to one of them. */
 static int enter_link(struct table_cursor *cursor, const struct position *at)
 {
     if (cursor->depth == KEY_SEGMENTS_MAX - 1 || at->value.mv_size != ID_SIZE ||
@@ -386,7 +400,8 @@ static int enter_link(struct table_cursor *cursor, const struct position *at)
                            &cursor->long_keys);
 }
 
-/* From the link at `at` to its first or last child. */
+/* Moves from the link row at `at` to the first row that continues its segment, or with `backward`
+ * to the last. */
 static void descend(struct table_cursor *cursor, struct position *at, bool backward)
 {
     unsigned char bound[ROW_KEY_MAX];
@@ -400,12 +415,15 @@ static void descend(struct table_cursor *cursor, struct position *at, bool backw
         at->code = MDB_CORRUPTED;
 }
 
-/* From beyond the children of a link to the row next to that link. */
+/* The cursor has moved past the rows that continue one segment.  This function goes up one level,
+ * to the row after that segment's link row, or with `backward` to the row before it. */
 static void ascend(struct table_cursor *cursor, struct position *at, bool backward)
 {
     at->key = cursor->links[--cursor->depth].key;
     at->code = 0;
-    if (cursor->depth > 0) /* the table's own cursor has stayed on its link */
+    /* All deeper levels share one LMDB cursor, which must return to the link row.  Level 0 has its
+     * own cursor, which has stayed there. */
+    if (cursor->depth > 0)
         move(cursor, at, MDB_SET);
     if (at->code == 0)
         move(cursor, at, backward ? MDB_PREV : MDB_NEXT);
@@ -413,7 +431,8 @@ static void ascend(struct table_cursor *cursor, struct position *at, bool backwa
         at->code = MDB_CORRUPTED;
 }
 
-/* A damaged id may lead to the sound record of another key. */
+/* Returns true if the key in `row` consists of the segments that the cursor has followed.  A
+ * damaged id could lead to the large value of another key, which would match its own checksum. */
 static bool is_at(const struct table_cursor *cursor, const struct table_row *row)
 {
     for (size_t depth = 0; depth <= cursor->depth; depth++) {
@@ -427,7 +446,8 @@ static bool is_at(const struct table_cursor *cursor, const struct table_row *row
     return true;
 }
 
-/* Replaces the LMDB row in `key` and `stored` by the row that it holds. */
+/* The cursor is on the last segment of a long key.  This function decodes that LMDB row, and sets
+ * the cursor's `key` to the whole key, and `stored` to its value with the checksum. */
 static int open_leaf(struct table_cursor *cursor)
 {
     struct table_row row;
@@ -442,7 +462,8 @@ static int open_leaf(struct table_cursor *cursor)
     return 0;
 }
 
-/* Continues from `at` to the nearest row that holds a key. */
+/* Continues from `at` to the nearest row that holds a value.  On the way, it leaves each level of a
+ * long key that has no more rows, and follows link rows down to the next level. */
 static int settle(struct table_cursor *cursor, struct position *at, bool backward)
 {
     while (cursor->depth > 0 &&
@@ -464,7 +485,9 @@ int table_cursor_seek(struct table_cursor *cursor, struct slice key, bool backwa
     cursor->depth = 0;
     if (key.size == 0)
         move(cursor, &at, backward ? MDB_LAST : MDB_FIRST);
-    while (key.size > 0 && at.code == 0) { /* follows the links that the key itself would have */
+    /* Go down one level for each segment of `key`, as long as a link row for that segment
+     * exists. */
+    while (key.size > 0 && at.code == 0) {
         struct slice row = row_key(parent_id(cursor), key, cursor->depth, buf);
         move_to(cursor, &at, row, backward);
         if (at.code != 0 || cursor->depth + 1 == key_segments(key) ||
@@ -500,10 +523,12 @@ int table_cursor_leap(struct table_cursor *cursor, struct slice bound, uint64_t 
     return code == 0 && cursor->key.data == last.data ? 0 : MDB_CORRUPTED;
 }
 
-/* ---- verification
+/* ---- Verification
  *
- * Each link and each leaf must be where its hash says.  The ids that links name must be those that
- * have rows: comparing their sums needs no memory.  The same holds for the ids of parts. */
+ * The key of each link and each leaf must match the hashes that lead to it.  Also, the ids that
+ * links point to must be exactly the ids that have rows.  To check that without storing the ids,
+ * `balance` adds each id that is pointed to, and subtracts each id that has rows.  It must end at
+ * 0.  The ids of large values in `parts` are checked in the same way. */
 
 static void check_link(struct long_keys_check *check, struct slice parent,
                        const unsigned char *link, struct slice value)
@@ -528,7 +553,9 @@ static bool check_leaf(struct long_keys_check *check, struct slice key, struct s
     return true;
 }
 
-/* Subtracts this record from the balance; the row that refers to the record adds it. */
+/* Decodes a large row that was just joined from its parts.  It subtracts from `balance` the
+ * checksum of the row that should refer to it.  That row adds the same amount, so the two cancel
+ * out if they match. */
 static bool check_record(struct long_keys_check *check, struct table_row *out)
 {
     struct path path;

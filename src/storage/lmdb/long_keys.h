@@ -1,11 +1,13 @@
-/* long_keys.h - the tables of the state, with keys longer than LMDB's 511 bytes, and rows larger
- * than a page.
+/* long_keys.h - reads and writes the tables of the state.  It adds what LMDB lacks: keys longer
+ * than 511 bytes, and large values that need no adjacent pages.
  *
- * Every access to a table goes through these functions.  Keys have 1..STATE_KEY_MAX bytes and are
- * ordered bytewise.  `dbis` are the STATE_DATABASES handles of the environment.  A function that
- * returns int returns LMDB's code.  Slices point into the map and live as long as the
- * transaction, unless the row is in parts: then they point into a copy.  If its parts are damaged,
- * `stored` may be their id, which value_load rejects. */
+ * Every access to a table goes through these functions.  Keys have 1 to STATE_KEY_MAX bytes, and
+ * are ordered bytewise.  `dbis` is the array of the environment's STATE_DATABASES handles.  A
+ * function that returns int returns 0 or LMDB's error code.
+ *
+ * The results point into LMDB's map, and are valid as long as the transaction.  The exception is a
+ * large row, which is stored in parts and returned as a copy.  If its parts are damaged, `stored`
+ * may be just their id, which value_load then rejects. */
 #ifndef STORAGE_LMDB_LONG_KEYS_H
 #define STORAGE_LMDB_LONG_KEYS_H
 
@@ -21,59 +23,80 @@
 enum {
     KEY_SEGMENTS_MAX = (STATE_KEY_MAX + KEY_SEGMENT_SIZE - 1) / KEY_SEGMENT_SIZE,
     KEY_PREFIX_ID_SIZE = 32,
-    LEAF_HEADER_SIZE = 3, /* table (1), size of the key (2) */
+    /* A long key's value is stored after a header: 1 byte for the table, and 2 for the size of the
+     * key. */
+    LEAF_HEADER_SIZE = 3,
 };
 
-/* The number of LMDB rows that lead to a key, its own included. */
+/* Returns the number of segments into which `key` is cut.  Each segment takes one LMDB row. */
 static inline size_t key_segments(struct slice key)
 {
     return (key.size + KEY_SEGMENT_SIZE - 1) / KEY_SEGMENT_SIZE;
 }
 
-/* ---- single keys */
+/* ---- Single keys */
 
-/* The caller must release *copy if it was set, even after a failure.  `parts` may be NULL. */
+/* Looks up `key`, and sets *stored to its value with the checksum.  For a large value, it sets
+ * *copy to the buffer that holds it, which the caller must release even after a failure.  `parts`
+ * may be NULL. */
 int table_get(MDB_txn *txn, const MDB_dbi *dbis, enum state_table table, struct slice key,
               struct slice *stored, struct blob **copy, struct parts_reader *parts);
-/* Adds the checksum. */
+/* Stores the change's key and value, followed by their checksum. */
 void table_put(struct lmdb_txn *txn, const MDB_dbi *dbis, const struct state_change *change);
 void table_delete(struct lmdb_txn *txn, const MDB_dbi *dbis, enum state_table table,
                   struct slice key);
 
-/* ---- cursors, in read transactions */
+/* ---- Cursors, for read transactions only */
 
 struct table_cursor {
-    struct slice key, stored;   /* the position, after a seek or step has returned 0 */
-    struct blob *copies[2];     /* the latest row in parts, and the one before; or NULL */
-    struct parts_reader *parts; /* NULL unless the caller sets it */
+    /* The current key, and its value with the checksum.  Both are valid after a seek or a step has
+     * returned 0. */
+    struct slice key, stored;
+    /* The heap copies of the last two large rows, newest first.  Each may be NULL. */
+    struct blob *copies[2];
+    /* The caller may set this after opening the cursor, to read consecutive large rows faster. */
+    struct parts_reader *parts;
 
-    /* Private. */
-    MDB_cursor *table, *long_keys; /* the second is opened on first use */
+    /* The remaining fields are private to long_keys.c. */
+    /* The cursors on the table and on the database `long_keys`.  The second one is opened at the
+     * first long key. */
+    MDB_cursor *table, *long_keys;
     const MDB_dbi *dbis;
-    size_t depth; /* links followed; 0: the position is a row of the table itself */
+    /* How many segments of the current key come before its last one.  It is 0 for a short key. */
+    size_t depth;
+    /* For each segment of the current key except the last, the LMDB row that links it to the
+     * next. */
     struct {
         MDB_val key;
-        const void *id; /* of its children */
+        const void *id; /* The id with which the LMDB keys of the next segment begin. */
     } links[KEY_SEGMENTS_MAX - 1];
 };
 
-/* In the log, the handles of `long_keys` and `parts` are 0. */
+/* Opens a cursor on the database `table`.  This also works for the log, which has no databases
+ * `long_keys` and `parts`: their handles in `dbis` must then be 0. */
 int table_cursor_open(struct table_cursor *cursor, MDB_txn *txn, MDB_dbi table,
                       const MDB_dbi *dbis);
 void table_cursor_close(struct table_cursor *cursor);
-/* As state_store_ops.seek and step.  After a failure, only a seek may follow. */
+/* A seek moves to the first key >= `key`, or with `backward` to the last key <= `key`.  An empty
+ * `key` means the first or the last of all keys.  A step moves to the adjacent key.  After a
+ * failure, the next call must be a seek. */
 int table_cursor_seek(struct table_cursor *cursor, struct slice key, bool backward);
 int table_cursor_step(struct table_cursor *cursor, bool backward);
-/* A move does not read the parts of a value.  This does, if parts_is_id(cursor->stored). */
+/* After a move to a large value, cursor->stored may be only the value's id, which parts_is_id
+ * recognizes.  Call this function then, to read the value itself. */
 void table_cursor_join(struct table_cursor *cursor);
-/* Moves to the last row of the current page, if it is below `bound` (size 0: none) and no key on
- * the way is long.  *steps: in, the most rows to skip; out, the rows skipped, which may be 0. */
+/* Skips the rest of the current LMDB page, so that counting keys is fast.  It moves to the page's
+ * last row if that is at most *steps rows ahead, its key is below `bound` (unless `bound` is
+ * empty), and no long key lies on the way.  Sets *steps to the number of rows skipped, which may be
+ * 0. */
 int table_cursor_leap(struct table_cursor *cursor, struct slice bound, uint64_t *steps);
 
-/* ---- verification, from rows that cannot be trusted */
+/* ---- Verifying the rows of a file that cannot be trusted */
 
 struct long_keys_check {
-    uint64_t balance; /* ids that rows name, minus ids that have rows */
+    /* The sum of the ids that rows refer to, minus the sum of the ids that have rows.  In an intact
+     * file, it ends at 0. */
+    uint64_t balance;
     struct parts_joiner parts;
     unsigned char last_id[KEY_PREFIX_ID_SIZE];
     bool malformed;
@@ -84,11 +107,13 @@ struct table_row {
     struct slice key, stored;
 };
 
-/* Takes each LMDB row of each database, in order.  True if it completes a key and its value, which
- * are then in *out until the next call.  `check` starts zeroed. */
+/* Call this for each LMDB row of each database, in order, with a `check` that was zeroed at the
+ * start.  Returns true if the row completes a key and its value, which are then in *out until the
+ * next call. */
 bool long_keys_check_row(struct long_keys_check *check, unsigned database, struct slice key,
                          struct slice value, struct table_row *out);
-/* Frees what `check` holds.  True: both a get and a cursor would find every row. */
+/* Frees the memory in `check`.  Returns true if the rows were consistent, so that both a get and a
+ * cursor would find every key. */
 bool long_keys_check_finish(struct long_keys_check *check);
 
 #endif

@@ -1,5 +1,8 @@
-/* loop_reader.c - triple buffering: one transaction is the latest, the loop may still read an older
- * one, and the writer renews the third.  The mutex is never held during a call to LMDB. */
+/* loop_reader.c - rotates three read transactions between the writer thread and the event loop.
+ *
+ * One transaction reads the latest commit.  The event loop may still be using an older one.  So the
+ * writer always has a third that it can renew after the next commit.  The mutex is never held
+ * during a call to LMDB, so the event loop cannot block on the disk through it. */
 #include "loop_reader.h"
 
 #include <holdfast/blob.h>
@@ -12,13 +15,19 @@ enum { TXNS = 3 };
 
 struct loop_reader {
     MDB_txn *txns[TXNS];
-    pthread_t creator; /* LMDB records this thread in the readers' slots */
-    bool active[TXNS]; /* the writer's: not reset */
-    unsigned depth;    /* the loop's: nested reads */
+    /* The thread that began the transactions.  LMDB records it in their slots of the reader
+     * table. */
+    pthread_t creator;
+    /* True for each transaction that has not been reset.  Only the writer thread uses this
+     * field. */
+    bool active[TXNS];
+    /* The number of nested calls of loop_reader_begin.  Only the event loop uses this field. */
+    unsigned depth;
 
     pthread_mutex_t mutex;
-    MDB_txn *latest;   /* set by the writer */
-    MDB_txn *borrowed; /* set by the loop; NULL between reads */
+    MDB_txn *latest; /* The transaction that reads the last commit.  The writer thread sets it. */
+    /* The transaction that the event loop is reading now, or NULL.  The event loop sets it. */
+    MDB_txn *borrowed;
 };
 
 int loop_reader_attach(MDB_env *env)
@@ -68,8 +77,8 @@ void loop_reader_end(MDB_env *env)
     }
 }
 
-/* Makes `txn` the latest, resets the transactions that the loop can no longer reach, and returns
- * the index of one of those. */
+/* Makes `txn` the latest transaction, and resets those that the event loop can no longer use.
+ * Returns the index of a transaction that is reset. */
 static unsigned publish(struct loop_reader *reader, MDB_txn *txn)
 {
     unsigned spare = 0;
@@ -80,7 +89,9 @@ static unsigned publish(struct loop_reader *reader, MDB_txn *txn)
     for (unsigned i = 0; i < TXNS; i++) {
         if (reader->txns[i] == txn || reader->txns[i] == borrowed)
             continue;
-        if (reader->active[i]) /* an idle node must not dirty the file */
+        /* A reset writes to lock.mdb.  Skip needless ones, so that an idle node writes nothing to
+         * the disk. */
+        if (reader->active[i])
             mdb_txn_reset(reader->txns[i]);
         reader->active[i] = false;
         spare = i;

@@ -1,8 +1,10 @@
-/* loop_reader.h - the event loop's read transactions, which the writer's thread begins and ends.
+/* loop_reader.h - gives the event loop read transactions that the writer thread begins and ends for
+ * it.
  *
- * To begin or end a read, LMDB writes to its table of readers, a mapped file.  That blocks while
- * the file system is frozen, or while a hung disk has the page.  So the writer begins a read after
- * each commit, and the loop only borrows it.  A reader of the latest commit pins no pages. */
+ * To begin or end a read, LMDB writes to its reader table, which is a mapped file.  That write
+ * blocks while the file system is frozen, or while a hung disk is writing the page.  The event loop
+ * must not block.  So the writer thread begins a read after each commit, and the event loop only
+ * borrows it.  Keeping that read open costs no space, because it is always of the latest commit. */
 #ifndef STORAGE_LMDB_LOOP_READER_H
 #define STORAGE_LMDB_LOOP_READER_H
 
@@ -10,23 +12,29 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-/* Gives `env` such a reader, once its databases are open.  0 or LMDB's code. */
+/* Creates the event loop's read transactions for `env`.  Call this after all databases of `env` are
+ * open.  Returns 0 or LMDB's error code. */
 int loop_reader_attach(MDB_env *env);
-/* Must be called before `env` is closed.  Does nothing if it has no such reader. */
+/* Ends the transactions that loop_reader_attach created, if any.  Call this before closing
+ * `env`. */
 void loop_reader_detach(MDB_env *env);
 
-/* Loop thread: borrows the latest transaction.  A nested call returns the same one. */
+/* Borrows the read transaction of the latest commit, until loop_reader_end.  A nested call returns
+ * the same transaction.  Call both functions only on the event loop's thread. */
 MDB_txn *loop_reader_begin(MDB_env *env);
 void loop_reader_end(MDB_env *env);
 
-/* Writer thread: offers the latest commit to the loop, and ends the transactions that the loop has
- * left.  0 or LMDB's code.  Does nothing if `env` has no such reader. */
+/* Makes the latest commit visible to the event loop, and ends the older transactions that the loop
+ * no longer uses.  Call this only on the writer thread.  Returns 0 or LMDB's error code.  Does
+ * nothing unless loop_reader_attach was called for `env`. */
 int loop_reader_refresh(MDB_env *env);
 
-/* Whether this process's slots with that thread in the table of readers are the loop's. */
+/* Returns true if a slot of this process in LMDB's reader table, which names `thread`, belongs to
+ * one of the event loop's transactions. */
 bool loop_reader_owns(MDB_env *env, size_t thread);
-/* Writer thread: the read of the last commit, valid until the next refresh.  The loop may use it at
- * the same time, so only for cursors on the free list, which change nothing in it. */
+/* Returns the read transaction of the last commit to the writer thread, which may use it until its
+ * next loop_reader_refresh.  The event loop may be using the transaction at the same time.  So use
+ * it only for cursors on LMDB's free list, which change nothing in the transaction. */
 MDB_txn *loop_reader_latest(MDB_env *env);
 
 #endif

@@ -1,8 +1,8 @@
-/* meta_read.c - reads and verifies rows of `meta`.
+/* meta_read.c - reads and verifies the rows of a `meta` table.
  *
- * A row's checksum covers its key, so it detects a changed, renamed or swapped row.  A reader that
- * asks for a renamed row finds none, though, and many rows are optional.  So each start verifies
- * all rows, and that there are as many as LMDB has counted. */
+ * A row's checksum covers its key, so reading a row detects that it was changed or swapped.  But if
+ * a row's key is damaged, a lookup simply finds no row, and many rows are optional.  So each start
+ * verifies all rows, and checks that there are as many as LMDB has counted. */
 #include "meta_read.h"
 
 #include "../format_version.h"
@@ -47,7 +47,8 @@ enum err meta_get_row(MDB_txn *txn, MDB_dbi meta, const char *key, char out[META
 
 struct meta_scan {
     size_t rows, sound;
-    char damaged[META_KEY_MAX]; /* the key of the first such row, printable; "": none */
+    /* The key of the first damaged row, made printable.  It is empty if no row is damaged. */
+    char damaged[META_KEY_MAX];
 };
 
 static void note_damaged(struct meta_scan *scan, struct slice key)
@@ -60,7 +61,9 @@ static void note_damaged(struct meta_scan *scan, struct slice key)
         scan->damaged[i] = isprint(bytes[i]) ? (char)bytes[i] : '?';
 }
 
-/* False: a row is missing or out of place.  Rows in parts are verified when they are joined. */
+/* Verifies each row of `meta`, and counts the results in *scan.  Returns false if a row is missing
+ * or out of order.  With `has_parts`, it accepts a row whose large value is stored in the database
+ * `parts`: such a value is verified when it is read. */
 static bool scan_rows(MDB_txn *txn, MDB_dbi meta, bool has_parts, struct meta_scan *scan)
 {
     MDB_cursor *cursor;
@@ -88,10 +91,12 @@ enum err meta_verify(MDB_txn *txn, MDB_dbi meta, const char *format, char *messa
     char found[META_TEXT_MAX] = "";
     const char *path = lmdb_path(mdb_txn_env(txn));
     struct meta_scan scan = { 0 };
+    /* A file in another format is not damaged.  The caller refuses it, and names the format. */
     if (meta_get_row(txn, meta, "format", found) == OK && found[0] != '\0' &&
         !format_is_readable(format, found))
         return OK;
     bool is_complete = scan_rows(txn, meta, strcmp(format, STATE_FORMAT) == 0, &scan);
+    /* If not even one row has a valid checksum, the file probably belongs to another program. */
     if (is_complete && scan.sound == 0)
         return OK;
     if (scan.damaged[0] != '\0')
@@ -116,14 +121,16 @@ enum err meta_read(const char *path, const char *name, struct meta_put *rows, si
     if (err != OK)
         return err;
     int code = mdb_txn_begin(env, NULL, MDB_RDONLY, &txn);
-    /* The identity is read before all other checks, and LMDB can crash on a damaged page. */
+    /* At startup, this function runs before the files have been verified, and LMDB can crash on a
+     * damaged page.  So check the pages of `meta` first. */
     bool is_damaged = code == 0 && pages_database_is_damaged(lmdb_fd(env), "meta");
     if (code == 0 && !is_damaged)
         code = mdb_dbi_open(txn, "meta", 0, &meta);
     if (is_damaged)
         err = storage_fail(message, ERR_CORRUPT,
                            "a page of %.250s/data.mdb is damaged or missing; " DAMAGE_ADVICE, full);
-    else if (code == MDB_NOTFOUND) /* a valid file, but not one of ours */
+    /* The file is a valid LMDB file, but without `meta` it is not Holdfast's. */
+    else if (code == MDB_NOTFOUND)
         err = meta_fail_foreign(full, message);
     else if (code != 0)
         err = storage_fail_code(message, code, "read", full);
@@ -132,7 +139,9 @@ enum err meta_read(const char *path, const char *name, struct meta_put *rows, si
         text_append(message, STORAGE_MESSAGE_MAX, "; ", DAMAGE_ADVICE);
     for (size_t i = 0; err == OK && i < n; i++) {
         enum err ignored = meta_get_row(txn, meta, rows[i].key, rows[i].text);
-        (void)ignored; /* it is absent, or of another format */
+        /* The row is absent, or the file has another format.  The row keeps the caller's default
+         * text. */
+        (void)ignored;
     }
     if (txn != NULL)
         mdb_txn_abort(txn);

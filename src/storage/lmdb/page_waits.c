@@ -1,6 +1,9 @@
-/* page_waits.c - reads the clock once for each page, and asks the kernel only after a long gap.
- * A gap without a read from the disk means that the thread was preempted, and less work would not
- * help.  A wait for a page that was requested ahead is no major fault, so blocks count too. */
+/* page_waits.c - detects page faults that waited for the disk, with few system calls.
+ *
+ * The module reads the clock whenever a scan reaches another page.  Only after a long gap does it
+ * ask the kernel whether this thread has read from the disk.  If the thread has not, it was merely
+ * preempted, and the gap does not count.  Waiting for a page that was requested ahead is not a
+ * major fault, so the check also includes the blocks that the thread has read. */
 #include "page_waits.h"
 
 #include <holdfast/clock.h>
@@ -10,7 +13,8 @@
 
 enum { GAP_US_MIN = 50 };
 
-/* One for both stores, because the kernel counts by thread. */
+/* The log store and the state store share this state, because the kernel counts disk reads for the
+ * whole thread. */
 static _Thread_local struct {
     uintptr_t page;
     uint64_t at_us;

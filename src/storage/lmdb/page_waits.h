@@ -4,10 +4,12 @@
 
 #include <stdint.h>
 
-/* Before each lookup or scan, so that the work between two of them is not taken for a wait. */
+/* Call this before each lookup or scan.  It restarts the clock, so that other work since the last
+ * lookup does not count as waiting. */
 void page_waits_begin(void);
-/* After a row at this address was read: the time since the last call of either function, if the
- * thread has read from the disk.  Otherwise 0. */
+/* Call this after reading the row at the address `row`.  If the thread had to read from the disk
+ * for it, returns the microseconds since the previous page or since page_waits_begin.  Otherwise
+ * returns 0. */
 uint64_t page_waits_note(const void *row);
 
 #endif

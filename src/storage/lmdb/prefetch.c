@@ -1,5 +1,6 @@
-/* prefetch.c - one thread is enough to keep a disk busy: it asks the kernel for a batch of pages,
- * and only then waits for each. */
+/* prefetch.c - the thread that loads pages of the state into the page cache.  One thread is enough
+ * to keep a disk busy, because it first asks the kernel for a whole batch of pages, and only then
+ * waits for each. */
 #include "prefetch.h"
 
 #include "../lmdb_internals/cold_pages.h"
@@ -19,7 +20,8 @@ enum { REQUESTS_MAX = 4096, BATCH_MAX = 64 };
 
 struct request {
     struct job_link link;
-    struct state_env *env; /* a reference, which keeps `fd` open */
+    /* The request holds a reference to the environment, which keeps `fd` open. */
+    struct state_env *env;
     int fd;
     off_t offset;
 };
@@ -37,12 +39,15 @@ static void read_pages(void *arg, struct job_list *jobs, struct job_list *done)
     {
         char byte;
         request = (struct request *)link;
-        (void)!pread(request->fd, &byte, 1, request->offset); /* the loop will meet any error */
+        /* Reading one byte waits for the page.  Errors are ignored: the event loop gets them when
+         * it reads the page itself. */
+        (void)!pread(request->fd, &byte, 1, request->offset);
         state_env_unref(request->env);
     }
 }
 
-/* True: the page is on its way, or has to wait for space in the queue.  Offset 0 means no page. */
+/* Requests the page at the file offset `offset`, and does nothing if `offset` is 0.  Returns true
+ * if the caller should try its read again later: the page is being loaded, or the queue is full. */
 static bool request_page(struct prefetcher *prefetcher, struct state_env *env, uint64_t offset)
 {
     struct state_store *store = prefetcher->store;
@@ -63,7 +68,10 @@ static bool request_page(struct prefetcher *prefetcher, struct state_env *env, u
     return true;
 }
 
-/* Finding a part does not touch its page.  A record that continues in another leaf may wait. */
+/* Requests the uncached pages of the large value that has `id` in the database `parts`, and returns
+ * true if there are any.  LMDB finds a part's address without touching its page.  But only the
+ * first leaf page is checked beforehand, so this function may wait if the value continues in
+ * another leaf. */
 static bool request_parts(struct prefetcher *prefetcher, struct state_env *env, MDB_txn *txn,
                           struct slice id)
 {
@@ -83,7 +91,7 @@ static bool request_parts(struct prefetcher *prefetcher, struct state_env *env, 
     return requested;
 }
 
-/* A long key is elsewhere, and is not prefetched. */
+/* A key longer than KEY_SEGMENT_SIZE is stored in another database, so it is not prefetched. */
 bool prefetch_row(struct prefetcher *prefetcher, struct state_env *env, MDB_txn *txn,
                   enum state_table table, struct slice key)
 {

@@ -1,5 +1,6 @@
-/* prefetch.h - reads pages of the state into memory on another thread, so that the loop need not
- * wait for them.  It reads only the file, and has no result, so it cannot make an answer wrong. */
+/* prefetch.h - loads pages of the state into the page cache on another thread, so that the event
+ * loop need not wait for the disk.  That thread returns no data, so it cannot make the result of a
+ * read wrong. */
 #ifndef STORAGE_LMDB_PREFETCH_H
 #define STORAGE_LMDB_PREFETCH_H
 
@@ -10,18 +11,22 @@
 
 #include <lmdb.h>
 
-/* The loop sets `store` and `wake`.  Other threads leave all fields zero, and call posix_fadvise
- * themselves. */
+/* The event loop's prefetcher has `store` and `wake` set.  Any other thread passes a zeroed struct,
+ * and prefetch_row then calls posix_fadvise directly. */
 struct prefetcher {
-    struct state_store *store; /* has the counters */
+    /* The requested and the loaded pages are counted in this store's `pages_requested` and
+     * `pages_fetched`. */
+    struct state_store *store;
     struct storage_options wake;
-    struct writer *thread; /* started on first use */
+    struct writer *thread; /* The thread is started by the first request. */
 };
 
-/* Requests the next pages that a get would wait for.  False: none is known. */
+/* Requests the next pages that a get of `key` would have to wait for.  Returns false if it finds no
+ * such page, so that the get can go ahead. */
 bool prefetch_row(struct prefetcher *prefetcher, struct state_env *env, MDB_txn *txn,
                   enum state_table table, struct slice key);
-void prefetch_drain(struct prefetcher *prefetcher); /* counts the pages that have arrived */
+/* Adds the pages that have been loaded since the last call to the store's `pages_fetched`. */
+void prefetch_drain(struct prefetcher *prefetcher);
 void prefetch_close(struct prefetcher *prefetcher);
 
 #endif

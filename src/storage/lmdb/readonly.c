@@ -1,6 +1,6 @@
-/* readonly.c - opens a log or a state read-only, for inspect and doctor.  It reads through LMDB and
- * trusts little: keys must ascend, and a bad checksum is reported to the callback without ending
- * the scan. */
+/* readonly.c - opens a log or a state read-only, for `holdfast inspect` and `doctor`.  It reads
+ * through LMDB, but expects damage: it checks that keys ascend, and reports a bad checksum to the
+ * callback without ending the scan. */
 #include <holdfast/readonly.h>
 
 #include "../format_version.h"
@@ -30,21 +30,24 @@ struct readonly {
     enum readonly_env which;
     char path[ENV_PATH_MAX];
     MDB_env *env;
-    MDB_txn *txn; /* NULL outside of begin and end */
-    size_t n;     /* databases to open: only `meta` until the format is known */
+    MDB_txn *txn; /* This is NULL except between readonly_begin and readonly_end. */
+    /* The number of databases that each read opens.  Until the file's format is known, that is only
+     * `meta`. */
+    size_t n;
     MDB_dbi dbis[STATE_DATABASES];
     struct state_env view_env;
-    struct state_store *view; /* NULL: not needed so far */
+    /* The store that readonly_store returns.  It is NULL until the first call. */
+    struct state_store *view;
 };
 
-/* Only the file is mapped, and this much for a running node to append: the node's own map may not
- * fit into this process. */
+/* The map covers the file, plus this much for a running node to append.  The node's own map size
+ * might not fit into this process's address space. */
 enum { GROWTH_BYTES = 64 * 1024 * 1024 };
 
-/* In the order of readonly_stats.entries. */
+/* The order of these names is that of `entries` in struct readonly_stats. */
 static const char *const log_databases[] = { "meta", "log" };
 
-/* ---- opening */
+/* ---- Opening and closing */
 
 static enum err open_env(struct readonly *readonly, char *message)
 {
@@ -70,7 +73,8 @@ enum err readonly_verify_meta(struct readonly *readonly, char *message)
     return meta_verify(readonly->txn, readonly->dbis[TABLE_META], known_format(readonly), message);
 }
 
-/* A damaged row says nothing of the format. */
+/* Refuses a file of another program or format.  A file whose `meta` table is damaged passes,
+ * because its format is unknown and the tools should still show its contents. */
 static enum err check_format(struct readonly *readonly, char *message)
 {
     char format[META_TEXT_MAX], version[META_TEXT_MAX];
@@ -131,13 +135,13 @@ void readonly_close(struct readonly *readonly)
     free(readonly);
 }
 
-/* ---- read transactions */
+/* ---- Read transactions */
 
 enum err readonly_begin(struct readonly *readonly)
 {
     const char *const *names = readonly->which == READONLY_LOG ? log_databases : state_table_names;
     int code = mdb_txn_begin(readonly->env, NULL, MDB_RDONLY, &readonly->txn);
-    while (code == MDB_MAP_RESIZED) { /* the file has outgrown our map */
+    while (code == MDB_MAP_RESIZED) { /* A running node has grown the file beyond our map. */
         code = mdb_env_set_mapsize(readonly->env, lmdb_map_bytes(readonly->env) + GROWTH_BYTES);
         if (code == 0)
             code = mdb_txn_begin(readonly->env, NULL, MDB_RDONLY, &readonly->txn);
@@ -162,7 +166,8 @@ void readonly_end(struct readonly *readonly)
 
 enum { LOG_DATABASE = 1 };
 
-/* Calls `visit` for each row of a database from `first` on; size 0: from its beginning. */
+/* visit_all calls this function for each row from the key `first` on, until it returns false.  An
+ * empty `first` means the beginning of the database. */
 typedef bool visit_fn(void *arg, MDB_val key, MDB_val value);
 
 static enum err visit_all(struct readonly *readonly, MDB_dbi dbi, struct slice first,
@@ -178,7 +183,8 @@ static enum err visit_all(struct readonly *readonly, MDB_dbi dbi, struct slice f
         if (parts_is_id(cursor.stored))
             table_cursor_join(&cursor);
         MDB_val key = val_of(cursor.key), value = val_of(cursor.stored);
-        /* A damaged page can point anywhere, and even form a cycle. */
+        /* A damaged page can point anywhere, and even form a cycle.  So stop if the keys do not
+         * ascend. */
         if (slice_compare(cursor.key, slice_of_val(before)) <= 0) {
             code = MDB_CORRUPTED;
             break;
@@ -192,9 +198,10 @@ static enum err visit_all(struct readonly *readonly, MDB_dbi dbi, struct slice f
     return code == MDB_NOTFOUND ? OK : lmdb_err(code);
 }
 
-/* ---- meta */
+/* ---- Reading the `meta` table */
 
-/* Without its checksum.  A damaged row is shown as stored; readonly_verify_meta reports it. */
+/* Returns the text of a `meta` row without its checksum.  A damaged row is returned as it is
+ * stored, and only readonly_verify_meta reports the damage. */
 static struct slice text_of(MDB_val key, MDB_val value)
 {
     struct slice stored = slice_of_val(value), text;
@@ -237,7 +244,7 @@ bool readonly_number(struct readonly *readonly, const char *key, uint64_t *out)
            text_read_number(slice_text(text), out);
 }
 
-/* ---- the log */
+/* ---- Reading the log's entries */
 
 struct entries_visit {
     raft_index first;
@@ -252,7 +259,8 @@ static bool visit_entries(void *arg, MDB_val key, MDB_val value)
     raft_index last = log_key_index(slice_of_val(key));
     struct readonly_entry entry = { last, slice_of_val(value), ERR_CORRUPT, { 0 } };
     struct log_row row;
-    if (last != 0 && last < visit->first) /* the rest of a malformed row */
+    /* Skip the remaining parts of a malformed row, which has been reported already. */
+    if (last != 0 && last < visit->first)
         return true;
     if (visit->joiner.missing == 0)
         log_joiner_clear(&visit->joiner);
@@ -300,11 +308,11 @@ enum err readonly_bounds(struct readonly *readonly, raft_index *first, raft_inde
     return code == MDB_NOTFOUND ? OK : lmdb_err(code);
 }
 
-/* ---- the state */
+/* ---- Reading the state's tables */
 
 struct items_visit {
     enum state_table table;
-    struct slice skip; /* a key to leave out; size 0: none */
+    struct slice skip; /* The scan leaves out this key.  It is empty if no key is left out. */
     readonly_item_fn *fn;
     void *arg;
 };
@@ -350,7 +358,8 @@ enum err readonly_check_pages(struct readonly *readonly)
 
 enum err readonly_verify(struct readonly *readonly, struct verifier *verifier)
 {
-    enum err err = readonly_begin(readonly); /* keeps a running node from reusing the pages */
+    /* The open read keeps a running node from reusing the pages while they are verified. */
+    enum err err = readonly_begin(readonly);
     if (err == OK)
         err = verify_pages(verifier, lmdb_fd(readonly->env));
     else
@@ -361,7 +370,7 @@ enum err readonly_verify(struct readonly *readonly, struct verifier *verifier)
     return err;
 }
 
-/* ---- statistics */
+/* ---- Statistics */
 
 enum err readonly_stats(struct readonly *readonly, struct readonly_stats *out)
 {

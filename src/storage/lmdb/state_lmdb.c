@@ -1,8 +1,9 @@
-/* state_lmdb.c - the applied state in an LMDB environment: a named database for each table.
+/* state_lmdb.c - the state store on LMDB, with a named database for each table.
  *
- * A batch is one transaction that includes the applied index, so the index always matches the data.
- * All values carry a checksum (value_checksum.h), which also covers the key.  Installing a snapshot
- * replaces the whole environment; the loop reads the old one until it receives the completion. */
+ * Each batch of changes is one transaction, and includes the applied index.  So that index always
+ * matches the data.  Every value has a checksum that also covers its key, and reads verify it.
+ * Installing a snapshot replaces the whole environment.  The event loop keeps reading the old
+ * environment until its `drain` sees that the installation is complete. */
 #include "../crash_point.h"
 #include "../lmdb_internals/lmdb_private.h"
 #include "../lmdb_internals/paced_flush.h"
@@ -36,10 +37,13 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+/* A transaction that writes this much is flushed in small steps, so that it does not hold up the
+ * Raft log.  One that frees this much makes its pages reusable at once. */
 enum { LARGE_FLUSH_BYTES = 1024 * 1024 };
 
 struct install {
-    struct job_link link; /* in the writer's queue; at most one at a time */
+    /* This link stands for the installation in the writer thread's queue of jobs. */
+    struct job_link link;
     state_installed_fn *done;
     void *arg;
 };
@@ -49,28 +53,41 @@ struct state_lmdb {
     char directory[ENV_PATH_MAX], path[ENV_PATH_MAX];
     uint64_t map_bytes, cluster;
     struct writer *writer;
-    struct state_env *writing; /* the writer's; differs from `env` during an installation */
+    /* The environment that the writer thread uses.  After a snapshot's installation it is the new
+     * one, while `env` is still the old one until the next drain. */
+    struct state_env *writing;
     struct commit_stats stats;
     atomic_uint_fast64_t revisions_bytes;
     struct committer committer;
 
-    struct pinned_pages pinned; /* of `env` */
-    struct state_env *env;      /* the loop's, like all below */
+    /* Counts the freed pages of `env` that readers keep LMDB from reusing. */
+    struct pinned_pages pinned;
+    /* The environment that the event loop reads.  Only the event loop changes this field and those
+     * below. */
+    struct state_env *env;
     struct install install;
     bool installing;
-    uint64_t disk_after_retiring; /* free bytes, while the replaced file is being closed; else 0 */
-    struct job_link retire;       /* the job that closes the replaced environment */
+    /* The disk space that will be free once the state that a snapshot replaced is closed.  It is 0
+     * unless such a state is being closed. */
+    uint64_t disk_after_retiring;
+    /* Queuing this link makes the writer thread release `retired`, the environment that a snapshot
+     * has replaced. */
+    struct job_link retire;
     struct state_env *retired;
 
-    MDB_txn *txn; /* while `reading` */
+    MDB_txn *txn; /* The read transaction, which is valid only while `reading` is true. */
     struct prefetcher prefetcher;
     struct readahead readahead[STATE_DATABASES];
-    struct blob **copies; /* base.copies of them: rows in parts that this read has returned */
+    /* The large rows that the current read has copied to the heap.  `base.copies` is their
+     * number. */
+    struct blob **copies;
     size_t copies_capacity;
     struct parts_reader parts;
     bool reading;
-    bool owns_txn;    /* a view that has opened its own file */
-    unsigned cursors; /* open; none outlives its read */
+    /* True for a read-only store from state_lmdb_view_open, which must close `txn` and `env`
+     * itself. */
+    bool owns_txn;
+    unsigned cursors; /* The number of open cursors, which must be 0 when the read ends. */
 };
 
 struct state_cursor {
@@ -86,10 +103,11 @@ static struct state_lmdb *self(struct state_store *store)
     return (struct state_lmdb *)store;
 }
 
-/* ---- writing, on the writer's thread */
+/* ---- Writing, on the writer thread */
 
-/* For the changes after number `i`, so that the disk reads them in parallel.  LMDB also reads each
- * part that it deletes. */
+/* Before change number `i` is written, requests the pages that later changes will need, so that the
+ * disk can read them in parallel.  For a delete, that includes the pages of a large value, because
+ * LMDB reads each page that it frees. */
 static void request_pages(struct state_env *env, MDB_txn *txn, const struct state_job *job,
                           size_t i)
 {
@@ -131,28 +149,35 @@ static uint64_t build_flush(void *arg, struct lmdb_txn *txn, enum attempt attemp
     const MDB_dbi appended[] = { env->dbis[TABLE_REVISIONS], env->dbis[DATABASE_PARTS] };
     flush->revisions_bytes =
         lmdb_txn_used_bytes(txn, appended, 2) - lmdb_txn_used_bytes(txn, NULL, 0);
-    /* Each written page either adds to the pages in use, or replaces a freed page. */
+    /* Estimate how much this commit writes: each written page either adds to the pages in use, or
+     * replaces a freed page. */
     uint64_t freed = lmdb_private_count_freed(txn->txn) * lmdb_page_bytes(env->env);
     paced_flush_enable(flush->used + freed >= flush->used_before + LARGE_FLUSH_BYTES);
     crash_point("state: before commit");
+    /* Returning 0 lets the transaction use the file's last reserve, which is safe if it does not
+     * add to the pages in use. */
     return flush->used > flush->used_before ? flush->used : 0;
 }
 
-/* False: there is no space now, and nothing was written. */
+/* Writes the job in one transaction.  Returns false if there is no space for it now, and then has
+ * changed nothing. */
 static bool write_job(struct state_lmdb *state, struct state_job *job)
 {
     struct flush flush = { .state = state, .job = job };
     if (!committer_write(&state->committer, ATTEMPT_SINGLE_PAGES, build_flush, &flush))
         return false;
     crash_point("state: after commit");
-    if (flush.used + LARGE_FLUSH_BYTES <= flush.used_before) /* before a new reader pins them */
+    /* The job has freed many pages.  Make them reusable now, before a new long read, such as a
+     * snapshot, can pin them. */
+    if (flush.used + LARGE_FLUSH_BYTES <= flush.used_before)
         committer_release_pages(&state->committer);
     commit_stats_add(&state->stats, job->n, flush.bytes, state->committer.commit_us, flush.used);
     atomic_store(&state->revisions_bytes, flush.revisions_bytes);
     return true;
 }
 
-/* The old environment stays open for its readers; its files are unlinked. */
+/* Replaces the state's files by the verified incoming snapshot, and opens it.  The old files are
+ * unlinked, but their environment stays open for the threads that still read it. */
 static void swap_state(struct state_lmdb *state)
 {
     char message[STORAGE_MESSAGE_MAX];
@@ -174,7 +199,8 @@ static void swap_state(struct state_lmdb *state)
                  mdb_strerror(code));
 }
 
-/* An installation makes the jobs before it obsolete. */
+/* If a snapshot's installation is queued, drops the jobs before it.  The snapshot would overwrite
+ * their changes anyway. */
 static void skip_to_install(struct state_lmdb *state, struct job_list *jobs)
 {
     struct job_link *link = STAILQ_FIRST(jobs);
@@ -191,7 +217,8 @@ static void write_jobs(void *arg, struct job_list *jobs, struct job_list *done)
     if (link == &state->install.link)
         swap_state(state);
     else if (link == &state->retire)
-        state_env_unref(state->retired); /* closing frees the disk's blocks, which takes time */
+        /* Closing the removed file frees its disk blocks, which is too slow for the event loop. */
+        state_env_unref(state->retired);
     else if (!write_job(state, (struct state_job *)link)) {
         STAILQ_INSERT_HEAD(jobs, link, next);
         skip_to_install(state, jobs);
@@ -231,7 +258,8 @@ static void state_install(struct state_store *store, state_installed_fn *done, v
     writer_submit(state->writer, &state->install.link);
 }
 
-/* From here on the loop reads the new state. */
+/* Switches the event loop to the installed snapshot, and lets the writer thread close the old
+ * state. */
 static void finish_install(struct state_lmdb *state)
 {
     ASSERT(!state->reading);
@@ -265,7 +293,7 @@ struct state_env *state_lmdb_env(struct state_store *store)
     return state_env_ref(self(store)->env);
 }
 
-/* ---- reading, on the loop's thread */
+/* ---- Reading, on the event loop's thread */
 
 static enum err begin_reading(struct state_store *store)
 {
@@ -285,7 +313,8 @@ static enum err state_read_begin(struct state_store *store)
     return begin_reading(store);
 }
 
-/* Takes the reference. */
+/* Takes over the reference to `copy`, and keeps it until the read ends or the caller of the store
+ * releases it. */
 static void keep_copy(struct state_lmdb *state, struct blob *copy)
 {
     if (state->base.copies == state->copies_capacity) {
@@ -316,7 +345,7 @@ static void state_read_end(struct state_store *store)
     loop_reader_end(self(store)->env->env);
 }
 
-/* Percent-encodes the key, which may contain any byte. */
+/* Percent-encodes the key for a log line, because a key may contain any byte. */
 static void print_key(struct slice key, char *out, size_t size)
 {
     const unsigned char *bytes = key.data;
@@ -328,7 +357,9 @@ static void print_key(struct slice key, char *out, size_t size)
     }
 }
 
-/* `copy`: the latest that was made, which may hold `stored`; or NULL. */
+/* Verifies the checksum in `stored`, and sets *value to the bytes before it.  Also counts any time
+ * that the read waited for the disk.  `copy` is the large row that was last copied to the heap, or
+ * NULL.  If `stored` lies in that copy, the wait is measured at the row's place in LMDB's map. */
 static enum err load(struct state_lmdb *state, enum state_table table, struct slice key,
                      struct slice stored, const struct blob *copy, struct slice *value)
 {
@@ -361,7 +392,8 @@ static int open_cursor(struct state_lmdb *state, enum state_table table, struct 
     return code;
 }
 
-/* `side`: 1 if the row must follow `key`, -1 if it must precede it. */
+/* Verifies the checksum of the cursor's row, and that the row is on the right side of `key`.
+ * `side` is 1 if it must follow `key`, and -1 if it must precede `key`. */
 static enum err check_neighbour(struct state_lmdb *state, enum state_table table,
                                 struct table_cursor *row, struct slice key, int side)
 {
@@ -370,8 +402,9 @@ static enum err check_neighbour(struct state_lmdb *state, enum state_table table
     return err == OK && side * slice_compare(row->key, key) <= 0 ? ERR_CORRUPT : err;
 }
 
-/* A damaged key misleads a search: the search ends next to that key, or in the wrong place.  So a
- * key is certainly absent only if its neighbouring rows are intact and in order. */
+/* Confirms that `key` is really absent.  A damaged key in the tree can mislead LMDB's search, which
+ * then ends next to the damaged key or in the wrong place.  So this function verifies the rows
+ * before and after the place where the search ended. */
 static enum err check_absent(struct state_lmdb *state, enum state_table table, struct slice key)
 {
     struct table_cursor cursor;
@@ -395,7 +428,7 @@ static enum err state_get(struct state_store *store, enum state_table table, str
 {
     struct state_lmdb *state = self(store);
     ASSERT(state->reading);
-    if (key.size == 0) /* LMDB would call it an error */
+    if (key.size == 0) /* No row has an empty key, and LMDB would reject it as invalid. */
         return ERR_NOT_FOUND;
     page_waits_begin();
     if (store->no_wait && store->exceeds_memory) {
@@ -425,7 +458,7 @@ static struct state_cursor *state_cursor_open(struct state_store *store, enum st
     cursor->store = state;
     cursor->table = table;
     page_waits_begin();
-    /* Fails only if memory runs out. */
+    /* Opening an LMDB cursor fails only if memory runs out. */
     int code = open_cursor(state, table, &cursor->at);
     if (code != 0)
         panic(EXIT_STATUS_IO, "cannot read %s: %s", state->path, mdb_strerror(code));
@@ -486,7 +519,8 @@ static enum err state_step(struct state_cursor *cursor, bool backward, struct sl
     return finish(cursor, code, found_key, value);
 }
 
-/* Stops at or before a long key, which takes more work, and after a wait for the disk. */
+/* The skip stops early at a long key, because that takes more work than the caller has allowed for
+ * one step.  It also stops after any wait for the disk. */
 static enum err state_skip(struct state_cursor *cursor, struct slice bound, uint64_t *steps,
                            struct slice *found_key)
 {
@@ -542,17 +576,19 @@ static void state_stats_get(struct state_store *store, struct state_stats *out)
     out->space.blocked = state->committer.blocked;
 }
 
-/* ---- opening and closing */
+/* ---- Opening and closing */
 
 static void state_close(struct state_store *store)
 {
     struct state_lmdb *state = self(store);
-    struct job_list left = STAILQ_HEAD_INITIALIZER(left); /* these jobs are the submitter's */
+    /* The jobs in this list belong to their submitters, so they are not freed here. */
+    struct job_list left = STAILQ_HEAD_INITIALIZER(left);
     ASSERT(!state->reading);
     prefetch_close(&state->prefetcher);
     if (state->writer != NULL)
         writer_close(state->writer, &left);
-    if (state->writing != state->env) /* installed, but the completion was not delivered */
+    /* A snapshot was installed, but the event loop has not switched to it yet. */
+    if (state->writing != state->env)
         state_env_unref(state->writing);
     state_env_unref(state->env);
     committer_fini(&state->committer);
@@ -611,7 +647,7 @@ enum err state_lmdb_open(struct data_directory *dir, const struct storage_option
     return OK;
 }
 
-/* ---- a read-only store on a transaction of the caller's */
+/* ---- Views: read-only stores that read in a transaction which the caller provides */
 
 static enum err view_step(struct state_cursor *cursor, bool backward, struct slice *found_key,
                           struct slice *value)
@@ -660,7 +696,7 @@ void state_lmdb_view_set(struct state_store *view, MDB_txn *txn)
 int state_lmdb_view_open(const char *file, struct state_store **out, uint64_t *used_bytes)
 {
     MDB_env *lmdb;
-    /* LMDB raises a map size of 1 to the size of the existing pages. */
+    /* Map only the file: LMDB raises a map size of 1 to the size of the existing pages. */
     int code = lmdb_try_open(file, MDB_NOSUBDIR | MDB_RDONLY | MDB_NOLOCK, 1, &lmdb);
     if (code != 0)
         return code;

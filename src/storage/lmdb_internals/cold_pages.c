@@ -1,5 +1,8 @@
-/* cold_pages.c - descends a tree as LMDB does, but asks the kernel before it touches the leaf.
- * Branches are few and stay in memory; asking for each would double the cost of a get. */
+/* cold_pages.c - predicts whether a search in LMDB would wait for the disk.
+ *
+ * It descends the branch pages as LMDB does, but does not touch the leaf.  Instead it asks the
+ * kernel whether the leaf is in the page cache.  It does not ask about the branches: they are few
+ * and normally stay cached, and asking about each would double the cost of a get. */
 #include "cold_pages.h"
 
 #include "page_format.h"
@@ -30,7 +33,8 @@ uint64_t cold_page_at(const struct cold_search *search, const void *address)
     return is_cold ? page - (uintptr_t)search->map : 0;
 }
 
-/* UINT64_MAX: the branch has no such child. */
+/* Returns the page number of the branch's child `i`, and sets *key to the child's separator key.
+ * Returns UINT64_MAX if the branch has no such child. */
 static uint64_t child_at(const struct page *branch, size_t page_size, uint32_t i, struct slice *key)
 {
     const unsigned char *content;
@@ -40,10 +44,13 @@ static uint64_t child_at(const struct page *branch, size_t page_size, uint32_t i
         !node_at(page_size, branch, i, &node, &content, &left))
         return UINT64_MAX;
     *key = slice_of(content, node.key_size);
-    return value_size(&node) | (uint64_t)node.flags << 32; /* a branch uses these for the number */
+    /* A branch node stores its child's page number in the fields where a leaf has the size and the
+     * flags. */
+    return value_size(&node) | (uint64_t)node.flags << 32;
 }
 
-/* The last child whose key is at most `key`; the first one has no key. */
+/* Returns the index of the child that may contain `key`: the last one whose separator key is not
+ * above `key`.  The first child has no separator. */
 static uint32_t find_child(const struct page *branch, size_t page_size, struct slice key)
 {
     uint32_t low = 0, high = (branch->lower - (uint32_t)PAGE_HEADER_SIZE) / 2;

@@ -1,7 +1,8 @@
-/* cold_pages.h - finds the pages that a search will need, without reading them.
+/* cold_pages.h - finds the pages that a search in LMDB will need, without reading them.
  *
- * cold_page_* return offsets in the data file.  0 means that no wait is known: the pages are in
- * memory, or damaged, or of another size than the system's. */
+ * A page is cold if it is not in the page cache, so that reading it would wait for the disk.  These
+ * functions only give hints.  If the tree is damaged, or the file's page size is not the system's,
+ * they report no cold page. */
 #ifndef STORAGE_LMDB_INTERNALS_COLD_PAGES_H
 #define STORAGE_LMDB_INTERNALS_COLD_PAGES_H
 
@@ -9,23 +10,28 @@
 
 #include <lmdb.h>
 
+/* The root of one database's B-tree, as one transaction sees it. */
 struct cold_search {
-    const unsigned char *map; /* NULL: not known */
+    const unsigned char *map; /* The address of LMDB's map, or NULL if it is not known. */
     size_t page_size, last_page;
     uint64_t root;
-    unsigned depth; /* 0: empty, or not known */
+    /* The number of levels in the tree.  It is 0 if the tree is empty or was not found. */
+    unsigned depth;
 };
 
-/* `map`: as in struct state_env.  The result must not outlive `txn`, and does not see its changes.
- */
+/* Prepares searches in the named database.  `map` is the address of LMDB's map, or NULL if it is
+ * not known.  The result must not outlive `txn`, and does not reflect changes that `txn` has
+ * made. */
 struct cold_search cold_search_in(const void *map, MDB_txn *txn, const char *database);
-/* The addresses of the leaf for `key`, and of the next ones under the same branch.  Returns how
- * many it has found. */
+/* Stores up to `most` addresses in `leaves`: that of the leaf page where `key` belongs, and those
+ * of the following leaves under the same branch page.  Returns how many it has stored. */
 unsigned cold_find_leaves(const struct cold_search *search, struct slice key, uintptr_t *leaves,
                           unsigned most);
-/* The leaf for `key`, if it is not in memory. */
+/* Returns the file offset of the leaf page where `key` belongs, if that page is not in the page
+ * cache.  Otherwise returns 0. */
 uint64_t cold_page_for_key(const struct cold_search *search, struct slice key);
-/* The page with this address in the map, if it is not in memory. */
+/* Returns the file offset of the page that contains `address` in LMDB's map, if that page is not in
+ * the page cache.  Otherwise returns 0. */
 uint64_t cold_page_at(const struct cold_search *search, const void *address);
 
 #endif

@@ -1,6 +1,8 @@
-/* lmdb_private.c - the only code that knows LMDB's structures in memory (mdb.c).
+/* lmdb_private.c - reads and changes private fields of LMDB's structures in memory.
  *
- * The public way to limit a file is mdb_env_set_mapsize, which moves the map under the readers. */
+ * The structs below repeat the first fields of MDB_txn and MDB_env in LMDB's mdb.c.  We need them
+ * to limit a commit to the disk blocks that are allocated.  The only public way to limit a file is
+ * mdb_env_set_mapsize, which would move the map while other threads read it. */
 #include "lmdb_private.h"
 
 #include <holdfast/panic.h>

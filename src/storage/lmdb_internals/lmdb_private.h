@@ -1,14 +1,16 @@
-/* lmdb_private.h - what LMDB 0.9 knows about a write transaction's pages, but has no call for. */
+/* lmdb_private.h - access to what LMDB 0.9 knows about a write transaction's pages, but has no
+ * public call for. */
 #ifndef STORAGE_LMDB_INTERNALS_LMDB_PRIVATE_H
 #define STORAGE_LMDB_INTERNALS_LMDB_PRIVATE_H
 
 #include <lmdb.h>
 #include <stddef.h>
 
-/* Ends the process unless LMDB's structures have the expected layout.  `txn` has just begun. */
+/* Ends the process unless LMDB's private structures have the layout that this module expects.
+ * `txn` must be a write transaction that has changed nothing yet. */
 void lmdb_private_check(MDB_txn *txn);
 
-/* The pages of the file, including those that `txn` has added so far. */
+/* Returns the number of pages in the file, including those that `txn` has added so far. */
 size_t lmdb_private_end_page(MDB_txn *txn);
 
 /* Returns the number of pages that `txn` has freed so far.  The commit adds them to the free list.
@@ -21,8 +23,8 @@ size_t lmdb_private_take_freed(MDB_txn *txn);
  * that list already, and `txn` must have freed fewer than 65,535 pages. */
 void lmdb_private_add_freed(MDB_txn *txn, size_t page);
 
-/* Makes LMDB return MDB_MAP_FULL instead of growing beyond `pages`, which must lie between the end
- * of the file and that of the map.  Returns the previous limit. */
+/* Makes LMDB return MDB_MAP_FULL instead of growing the file beyond `pages`.  That limit must lie
+ * between the file's current last page and the end of the map.  Returns the previous limit. */
 size_t lmdb_private_limit_pages(MDB_env *env, size_t pages);
 
 /* Corrects the result of an LMDB call that has just returned.  If the disk takes only a part of a

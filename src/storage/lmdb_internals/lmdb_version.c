@@ -1,4 +1,5 @@
-/* lmdb_version.c - recognizes another version of LMDB, and its files, which LMDB calls invalid. */
+/* lmdb_version.c - recognizes a library or a data file of another version of LMDB.  LMDB itself
+ * only calls such a file invalid, and a node would take it for damaged and replace it. */
 #include "lmdb_version.h"
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
@@ -14,8 +15,10 @@
 #include <string.h>
 #include <unistd.h>
 
-/* In every version, the magic number and a version follow the page's header, whose size varies.
- * Both meta pages must agree: a difference in only one of them is damage. */
+/* In every version of LMDB, a meta page has a magic number and a version after the page header, but
+ * the size of that header varies.  So search for the magic number in the first meta page.  If its
+ * place or the version is not ours, the second meta page must agree.  Otherwise the first one is
+ * merely damaged. */
 static bool is_of_another_version(int fd)
 {
     enum { HEADER_MAX = 64 };

@@ -1,8 +1,9 @@
-/* paced_flush.c - flushes a large file in small steps, so that log writes can run in between.
+/* paced_flush.c - writes a large file to the disk in small steps, so that writes to the Raft log
+ * can run in between.
  *
  * LMDB has no hook between writing a transaction's pages and flushing them, so this file overrides
- * fdatasync.  It always ends with the system's fdatasync: durability does not depend on the
- * steps. */
+ * libc's fdatasync.  The override always ends by calling the real fdatasync, so durability does not
+ * depend on the steps. */
 #include "paced_flush.h"
 
 #include <dlfcn.h>
@@ -14,8 +15,11 @@
 #include <unistd.h>
 
 enum {
-    STEP_BYTES = 512 * 1024, /* of the file, changed or not */
-    STEPS_MAX = 4096,        /* each may wait for the disk, so a large file takes larger ones */
+    /* One step covers this much of the file, whether its pages are dirty or not. */
+    STEP_BYTES = 512 * 1024,
+    /* Each step may wait for the disk.  To limit their number, a very large file gets larger
+     * steps. */
+    STEPS_MAX = 4096,
 };
 
 static _Thread_local bool paced;
@@ -36,7 +40,9 @@ static int write_range(int fd, uint64_t offset, uint64_t size, unsigned wait_fla
 {
     if (sync_file_range(fd, (off_t)offset, (off_t)size, SYNC_FILE_RANGE_WRITE | wait_flag) == 0)
         return 0;
-    return errno == ENOSYS || errno == EPERM ? 0 : errno; /* a sandbox may refuse the call */
+    /* A sandbox may forbid sync_file_range.  That is harmless, because the final flush writes
+     * everything. */
+    return errno == ENOSYS || errno == EPERM ? 0 : errno;
 }
 
 int paced_flush_start(int fd)
@@ -65,10 +71,11 @@ static void find_system_fdatasync(void)
 {
     *(void **)&system_fdatasync = dlsym(RTLD_NEXT, "fdatasync");
     if (system_fdatasync == NULL)
-        system_fdatasync = kernel_fdatasync; /* linked statically */
+        /* dlsym finds nothing in a statically linked program. */
+        system_fdatasync = kernel_fdatasync;
 }
 
-/* Weak, because the crash tests bring their own. */
+/* This override of libc's fdatasync is weak, so that the crash tests can link their own. */
 __attribute__((weak, visibility("default"))) int fdatasync(int fd)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;

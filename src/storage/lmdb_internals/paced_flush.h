@@ -1,23 +1,25 @@
 /* paced_flush.h - flushes a file without holding up other users of the disk.
  *
- * fdatasync queues all changed pages of a file in one burst.  Behind the 100 MiB of a state flush,
- * the log's next write waits for longer than an election timeout.  A paced flush writes the pages a
- * few at a time first, so the log waits for one step at most. */
+ * fdatasync queues all dirty pages of a file in one burst.  Behind 100 MiB of the state's pages,
+ * the next write to the Raft log would wait for longer than an election timeout.  A paced flush
+ * first writes the pages a few at a time, so the log waits for one such step at most. */
 #ifndef STORAGE_LMDB_INTERNALS_PACED_FLUSH_H
 #define STORAGE_LMDB_INTERNALS_PACED_FLUSH_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Whether this thread's calls of fdatasync are paced, including those that LMDB makes. */
+/* Sets whether the calling thread's later calls of fdatasync write the file in small steps,
+ * including the calls that LMDB makes. */
 void paced_flush_enable(bool enabled);
 
-/* How many calls of fdatasync this thread has begun.  Stays 0 if another definition has replaced
- * this module's. */
+/* Returns how many calls of fdatasync this thread has begun.  The count stays 0 if a test has
+ * linked its own fdatasync. */
 uint64_t paced_flush_count(void);
 
-/* Waits for the pages of the previous call, and hands the changed ones to the disk.  That makes
- * nothing durable.  0 or errno, which must not be lost: the kernel reports it only once. */
+/* Waits until the writes that the previous call started have finished, and then starts to write the
+ * file's dirty pages.  This makes nothing durable.  Returns 0 or an errno.  The caller must not
+ * ignore an error, because the kernel will not report it again at the next fsync. */
 int paced_flush_start(int fd);
 
 #endif

@@ -1,4 +1,8 @@
-/* page_access.c - reads leaf pages and the free list in LMDB's map. */
+/* page_access.c - reads LMDB's leaf pages and its list of free pages directly.
+ *
+ * The free list is a database that maps a transaction id to the pages that the transaction has
+ * freed.  Each value is an array of size_t: a count, and then the page numbers in descending
+ * order. */
 #include "page_access.h"
 
 #include "../lmdb/lmdb_env.h"
@@ -17,7 +21,8 @@ uint32_t page_capacity(uint32_t page_size)
     return page_size - PAGE_HEADER_SIZE;
 }
 
-/* The map is aligned to the system's pages, which a file from elsewhere may not have. */
+/* This function finds the page by rounding the key's address down.  That works only if the file's
+ * page size is the system's, which may be false for a file from another machine. */
 uint32_t page_count_rest(MDB_txn *txn, const void *key, size_t key_max, struct slice *last)
 {
     size_t page_size = (size_t)getpagesize(), left;
@@ -59,18 +64,20 @@ uint64_t lmdb_used_bytes(MDB_txn *txn, const MDB_dbi *dbis, size_t n)
     return bytes;
 }
 
-/* ---- the free list */
+/* ---- The list of free pages */
 
+/* Counts the free pages among those that are missing at the end of a short file. */
 struct missing {
     MDB_env *env;
     MDB_txn *txn;
     MDB_cursor *cursor;
-    size_t first;  /* the first page beyond the end of the file */
-    uint64_t free; /* of them in the free list */
+    size_t first;  /* The number of the first page that lies beyond the end of the file. */
+    uint64_t free; /* How many pages from `first` on are in LMDB's free list. */
     int code;
 };
 
-/* LMDB's free list is database 0.  It maps a transaction to a count and the freed page numbers. */
+/* This runs under mapped_files_try, because the free list itself may lie beyond the end of the
+ * file.  A SIGBUS then aborts the function, so the caller closes the cursor and the transaction. */
 static void count_free(void *arg)
 {
     struct missing *missing = arg;
@@ -86,8 +93,9 @@ static void count_free(void *arg)
     missing->code = code == MDB_NOTFOUND ? 0 : code;
 }
 
-/* LMDB does not write a page that a transaction allocated and freed again, so free pages may be
- * missing at the end of the file.  Any other missing page means truncation. */
+/* A file may legitimately be shorter than its last page number says: LMDB does not write a page
+ * that a transaction has allocated and freed again.  So the file is truncated only if a missing
+ * page is not in the free list. */
 int lmdb_check_length(MDB_env *env)
 {
     MDB_envinfo info;
@@ -132,7 +140,8 @@ uint64_t lmdb_count_freed(MDB_txn *txn, size_t *last)
     return pages;
 }
 
-/* Looking for data first is much cheaper than punching the same hole again. */
+/* Punches a hole for the pages from `first` up to, but excluding, `end`.  It first asks whether
+ * they still hold data, which is much cheaper than punching the same hole again. */
 static void punch(int fd, size_t page_size, size_t first, size_t end)
 {
     off_t from = (off_t)(first * page_size), to = (off_t)(end * page_size);
@@ -141,7 +150,8 @@ static void punch(int fd, size_t page_size, size_t first, size_t end)
         fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, from, to - from);
 }
 
-/* The page numbers of a record are in descending order. */
+/* The free list has its page numbers in descending order.  So the loop extends a run of adjacent
+ * pages downward, and punches one hole for each run. */
 uint64_t lmdb_punch_free_pages(MDB_txn *txn, size_t oldest, int fd)
 {
     MDB_cursor *cursor;

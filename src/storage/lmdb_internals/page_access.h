@@ -1,4 +1,5 @@
-/* page_access.h - facts about the pages of an open environment, for which LMDB has no call. */
+/* page_access.h - facts about the pages of an open LMDB environment, for which LMDB has no public
+ * call. */
 #ifndef STORAGE_LMDB_INTERNALS_PAGE_ACCESS_H
 #define STORAGE_LMDB_INTERNALS_PAGE_ACCESS_H
 
@@ -6,22 +7,27 @@
 
 #include <lmdb.h>
 
-/* The largest value that takes only one page. */
+/* Returns the size of the largest value that fits into a single overflow page. */
 uint32_t page_capacity(uint32_t page_size);
-/* The number of rows that follow `key` on its page; 0 if one has a key longer than `key_max`. */
+/* `key` points to a key in LMDB's map.  Returns the number of rows that follow it on the same leaf
+ * page, and sets *last to the key of the page's last row.  Returns 0 if one of these keys is longer
+ * than `key_max`, or if the page cannot be interpreted. */
 uint32_t page_count_rest(MDB_txn *txn, const void *key, size_t key_max, struct slice *last);
 
 /* Returns the bytes of the pages that the `n` databases in `dbis` use, together with LMDB's own two
  * databases: its list of free pages, and its list of database names. */
 uint64_t lmdb_used_bytes(MDB_txn *txn, const MDB_dbi *dbis, size_t n);
 
-/* 0, or LMDB_TRUNCATED: pages that are in use lie beyond the end of the file. */
+/* Returns LMDB_TRUNCATED if pages that are in use lie beyond the end of the data file.  Otherwise
+ * returns 0, or another error code of LMDB. */
 int lmdb_check_length(MDB_env *env);
-/* The free pages that transactions after *last have freed.  Advances *last.  `txn` only reads. */
+/* Counts the pages in LMDB's free list that were freed by transactions with an id above *last.
+ * Sets *last to the newest such transaction.  `txn` must be read-only. */
 uint64_t lmdb_count_freed(MDB_txn *txn, size_t *last);
-/* Punches holes into `fd` for the pages that transactions before `oldest` have freed, and for those
- * after the last page.  Returns the bytes of the other free pages.  `txn` reads the last commit,
- * and no write transaction is open. */
+/* Returns the disk blocks of free pages to the file system, by punching holes into the data file
+ * `fd`.  This covers the pages freed by transactions before `oldest`, and any space after the last
+ * page.  Returns the size of the remaining free pages, which readers may still need.  `txn` must
+ * read the last commit, and no write transaction may be open. */
 uint64_t lmdb_punch_free_pages(MDB_txn *txn, size_t oldest, int fd);
 
 #endif

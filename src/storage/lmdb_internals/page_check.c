@@ -1,9 +1,10 @@
-/* page_check.c - walks the B-trees of an LMDB file with plain reads, and checks each page before it
- * uses anything in it.
+/* page_check.c - walks the B-trees of an LMDB file with pread, and checks each page before it uses
+ * anything in it.
  *
- * Page 0 and 1 are the meta pages, of which the one with the later transaction counts.  It names
- * the roots of two trees: the free pages, and the names of the databases, which have trees of their
- * own.  Each page belongs to one of these trees, to the free ones, or is unreferenced. */
+ * Pages 0 and 1 are the meta pages, and the one with the later transaction id is current.  It has
+ * the roots of two trees.  One tree lists the free pages.  The other maps the name of each database
+ * to that database's own tree.  Every other page may be referenced only once, by a tree or by the
+ * free list. */
 #include "page_check.h"
 #include "../files.h"
 #include "../writer_thread.h"
@@ -17,8 +18,10 @@
 #include <sys/stat.h>
 
 enum {
-    DEPTH_MAX = 30,    /* LMDB supports 32 */
-    NOSUBDIR = 0x4000, /* may have been on when the file was made */
+    DEPTH_MAX = 30, /* This limits the recursion.  LMDB itself supports trees of depth 32. */
+    /* LMDB stores MDB_NOSUBDIR in the flags of the free list, if the file was created with that
+     * option. */
+    NOSUBDIR = 0x4000,
 };
 
 struct key {
@@ -29,24 +32,30 @@ struct key {
 struct check {
     int fd;
     const struct page_visitor *visitor;
-    const char *only; /* the one database to check; NULL: all */
+    const char *only; /* The name of the only database to check, or NULL to check all. */
     bool io_failed, cancelled;
     size_t page_size;
     uint64_t file_pages;
     struct meta meta;
-    unsigned char *seen; /* a bit for each page */
+    /* A bitmap with one bit for each page, which is set once the page has been referenced. */
+    unsigned char *seen;
 };
 
-/* The traversal of one tree. */
+/* The state of the traversal of one B-tree. */
 struct walk {
     struct check *check;
+    /* The counts of pages and rows that LMDB has recorded, and those found so far. */
     struct tree recorded, found;
     bool is_free, is_names;
-    struct key last; /* keys must ascend; size 0: none yet */
-    bool branched;   /* `last` is a branch key: the next may be equal */
+    /* The last key that was visited, which the next one must exceed.  Its size is 0 at the
+     * start. */
+    struct key last;
+    /* True if `last` came from a branch page.  The next key, which is the first in that subtree,
+     * may then be equal to it. */
+    bool branched;
 };
 
-/* ---- pages */
+/* ---- Reading pages */
 
 static bool read_at(struct check *check, uint64_t page, size_t offset, void *out, size_t size)
 {
@@ -56,7 +65,8 @@ static bool read_at(struct check *check, uint64_t page, size_t offset, void *out
     return !check->io_failed && got == size;
 }
 
-/* False if the page is out of range, or was referenced before. */
+/* Marks the page as referenced.  Returns false if its number is out of range, or if it was
+ * referenced before. */
 static bool claim_page(struct check *check, uint64_t page)
 {
     if (page < 2 || page > check->meta.last_page)
@@ -75,7 +85,7 @@ static bool read_meta(struct check *check, uint64_t page, struct meta *out)
         uint32_t n;
         struct meta meta;
     } found, again;
-    do { /* a commit may be writing it */
+    do { /* A running node may be writing this page, so read it until two reads agree. */
         if (!read_at(check, page, 0, &found, sizeof found) ||
             !read_at(check, page, 0, &again, sizeof again))
             return false;
@@ -85,9 +95,8 @@ static bool read_meta(struct check *check, uint64_t page, struct meta *out)
            out->version == META_VERSION;
 }
 
-/* ---- nodes */
-
-/* The nodes must fill the page after `upper` without overlapping. */
+/* Returns true if the page's `n` nodes exactly fill the space from `upper` to the end of the page,
+ * without overlapping. */
 static bool nodes_fit(const struct check *check, const struct page *page, uint32_t n)
 {
     static _Thread_local unsigned char used[PAGE_SIZE_MAX / 2];
@@ -109,7 +118,7 @@ static bool nodes_fit(const struct check *check, const struct page *page, uint32
     return sum == check->page_size - page->upper;
 }
 
-/* ---- keys */
+/* ---- Checking the order of keys */
 
 static int compare(const struct walk *walk, const struct key *a, const unsigned char *b,
                    size_t size)
@@ -137,10 +146,11 @@ static bool next_key(struct walk *walk, const unsigned char *key, size_t size, b
     return true;
 }
 
-/* ---- values */
+/* ---- Checking values */
 
-/* A value in pages of its own; NULL if they are damaged.  If it was replaced by a smaller one in
- * the same transaction, it has more pages than it needs. */
+/* Reads a value from the overflow pages that begin at page `first`.  Returns a buffer that the
+ * caller must free, or NULL if the pages are damaged.  A value may have more pages than it needs,
+ * if it replaced a larger one in the same transaction. */
 static void *read_overflow_value(struct walk *walk, uint64_t first, size_t size)
 {
     struct check *check = walk->check;
@@ -168,7 +178,8 @@ static uint64_t number_at(const void *bytes, uint64_t i)
     return number;
 }
 
-/* A count, then as many numbers of free pages, the highest first.  Unused space may follow. */
+/* Checks one value of LMDB's free list: a count, followed by that many page numbers in descending
+ * order.  Unused space may follow them. */
 static bool check_free(struct check *check, struct slice list)
 {
     size_t capacity = list.size / sizeof(uint64_t);
@@ -192,7 +203,9 @@ static bool check_row(struct walk *walk, const struct node *node, struct slice k
     if (walk->is_names && walk->check->only != NULL &&
         !slice_equal(key, slice_text(walk->check->only)))
         return true;
-    if (walk->is_names) { /* nothing but databases, none of a special kind */
+    /* Each row of this tree must describe a database.  Holdfast creates none with flags such as
+     * MDB_DUPSORT. */
+    if (walk->is_names) {
         if (node->flags != NODE_TREE || value.size != sizeof tree)
             return false;
         memcpy(&tree, value.data, sizeof tree);
@@ -213,7 +226,7 @@ static bool check_row(struct walk *walk, const struct node *node, struct slice k
     return good;
 }
 
-/* ---- trees */
+/* ---- Walking a tree */
 
 static bool check_page(struct walk *walk, uint64_t number, uint32_t depth);
 
@@ -226,7 +239,7 @@ static bool check_nodes(struct walk *walk, const struct page *page, uint32_t n, 
         bool leaf = page->flags == PAGE_LEAF;
         if (!node_at(walk->check->page_size, page, i, &node, &key, &left))
             return false;
-        /* The first key of a branch is ignored: everything before the second is there. */
+        /* LMDB ignores the first key of a branch page, so its order is not checked. */
         if ((leaf || i > 0) && !next_key(walk, key, node.key_size, !leaf))
             return false;
         uint64_t child = value_size(&node) | (uint64_t)node.flags << 32;
@@ -275,9 +288,10 @@ static bool check_tree(struct check *check, const struct tree *tree, bool is_fre
     return good;
 }
 
-/* ---- the file */
+/* ---- Checking the whole file */
 
-/* Both as they were at one moment. */
+/* Reads both meta pages as they were at one moment.  If a commit changes the first page meanwhile,
+ * it reads them again. */
 static bool read_metas(struct check *check, struct meta *first, struct meta *second)
 {
     struct meta again;
@@ -307,21 +321,27 @@ static bool check_metas(struct check *check)
     bool second = check->meta.transaction < other.transaction;
     if (second)
         check->meta = other;
-    if (check->meta.transaction % 2 != second) /* LMDB would use the other one */
+    /* LMDB keeps even transaction ids in meta page 0, and odd ones in page 1.  If the newest id is
+     * in the wrong page, LMDB would use the older page. */
+    if (check->meta.transaction % 2 != second)
         return false;
-    check->io_failed = fstat(check->fd, &file) != 0; /* only now: the file may be growing */
+    /* Measure the file only after reading the meta pages, because a running node may be lengthening
+     * it. */
+    check->io_failed = fstat(check->fd, &file) != 0;
     if (check->io_failed)
         return false;
     check->file_pages = (uint64_t)file.st_size / check->page_size;
-    /* A page is in the file, or its number is (see is_complete).  This bounds `seen`. */
+    /* A forged `last_page` must not make us allocate a huge bitmap.  Each page either lies in the
+     * file, or is a free page whose 8-byte number is stored in the file.  So the file's size limits
+     * the number of pages. */
     const struct meta *meta = &check->meta;
     return meta->transaction < UINT64_MAX / 2 &&
            meta->last_page < check->file_pages + (uint64_t)file.st_size / sizeof(uint64_t) &&
            (meta->free.flags & ~NOSUBDIR) == MDB_INTEGERKEY && meta->names.flags == 0;
 }
 
-/* LMDB does not write a page that a transaction allocated and freed again, so free pages may be
- * missing at the end of the file.  All others must be there. */
+/* Returns true if every page beyond the end of the file is in the free list.  Such pages may be
+ * missing, because LMDB does not write a page that a transaction has allocated and freed again. */
 static bool is_complete(struct check *check)
 {
     for (uint64_t page = check->file_pages; page <= check->meta.last_page; page++)

@@ -1,32 +1,43 @@
 /* page_check.h - reads an LMDB file that cannot be trusted.
  *
- * LMDB trusts its pages: a wrong number in one crashes the process, now or at a later write.  This
- * reader neither calls LMDB nor maps the file, so damage of any kind is only an error. */
+ * LMDB trusts its pages, so one wrong number in a page can crash the process, at once or at a later
+ * write.  This reader neither calls LMDB nor maps the file, so damage of any kind only makes it
+ * return an error. */
 #ifndef STORAGE_LMDB_INTERNALS_PAGE_CHECK_H
 #define STORAGE_LMDB_INTERNALS_PAGE_CHECK_H
 
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
 
-/* Slices are valid during the call.  Each function may be NULL. */
+/* Callbacks for pages_check, each of which may be NULL.  The slices are valid only during the
+ * call. */
 struct page_visitor {
-    void (*database)(void *arg, struct slice name); /* its rows follow */
+    /* Called for each database, before the calls of `row` for its rows. */
+    void (*database)(void *arg, struct slice name);
     void (*row)(void *arg, struct slice key, struct slice value);
-    bool (*proceed)(void *arg);                 /* before each page; false: ERR_SHUTTING_DOWN */
-    void (*unlisted)(void *arg, uint64_t page); /* in a sound file: neither in use nor free */
+    /* Called before each page.  Returning false ends the check with ERR_SHUTTING_DOWN. */
+    bool (*proceed)(void *arg);
+    /* Called at the end of a successful check, for each page that is neither in use nor in the free
+     * list. */
+    void (*unlisted)(void *arg, uint64_t page);
     void *arg;
 };
 
-/* Checks every page of the latest transaction and visits the rows.  Another process may write the
- * file if the caller holds a read transaction, which keeps these pages from being reused.
- * ERR_CORRUPT: a page is missing, or LMDB would never have written it; ERR_IO. */
+/* Checks every page of the file's latest transaction, and passes the rows to `visitor`.  Returns
+ * ERR_CORRUPT if a page is missing or malformed, and ERR_IO if a read fails.  Another process may
+ * write to the file meanwhile, provided that the caller holds a read transaction, which keeps these
+ * pages from being reused. */
 MUST_CHECK enum err pages_check(int fd, const struct page_visitor *visitor);
-/* One part of that check: the pages that LMDB would read to open and scan this database. */
+/* Checks only the pages that LMDB would read to open and scan the database `name`, and returns true
+ * if one is damaged.  It returns false if the meta pages are invalid, or if a read fails. */
 bool pages_database_is_damaged(int fd, const char *name);
-/* Another, on the meta pages: a transaction number is damaged, so LMDB may use the
- * older page without noticing. */
+/* Returns true if the transaction ids in the two meta pages are not consecutive.  One of them is
+ * damaged then, and LMDB might silently use the older page and lose the last commit. */
 bool pages_may_hide_a_commit(int fd);
-uint64_t pages_map_bytes(int fd);                     /* of the file's writer; 0: unknown */
-bool pages_have_magic(const void *file, size_t size); /* it begins like a file of LMDB */
+/* Returns the map size that the file's writer recorded in the meta pages, or 0 if they cannot be
+ * read. */
+uint64_t pages_map_bytes(int fd);
+/* Returns true if the `size` bytes at `file` begin like an LMDB data file. */
+bool pages_have_magic(const void *file, size_t size);
 
 #endif

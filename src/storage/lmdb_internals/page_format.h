@@ -1,4 +1,8 @@
-/* page_format.h - the pages of an LMDB 0.9 file on 64 bits (mdb.c).  Numbers are as in memory. */
+/* page_format.h - the layout of the pages in an LMDB 0.9 file on a 64-bit machine, as LMDB's mdb.c
+ * defines it.  Numbers are in the machine's byte order.
+ *
+ * A branch or leaf page has a header, then the 16-bit offsets of its nodes in key order, then free
+ * space, and the nodes at its end.  A node is a header and a key.  In a leaf, the value follows. */
 #ifndef STORAGE_LMDB_INTERNALS_PAGE_FORMAT_H
 #define STORAGE_LMDB_INTERNALS_PAGE_FORMAT_H
 
@@ -10,18 +14,23 @@
 #include <string.h>
 
 enum {
+    /* These are the values of `flags` in struct page. */
     PAGE_BRANCH = 1,
     PAGE_LEAF = 2,
     PAGE_OVERFLOW = 4,
-    PAGE_META = 8, /* flags of a page */
+    PAGE_META = 8,
+    /* The node's value is in overflow pages.  The node has only the number of the first such
+     * page. */
     NODE_BIG = 1,
-    NODE_TREE = 2, /* flags of a node: its value is in pages of its own; is a tree */
+    NODE_TREE = 2, /* The node's value is a struct tree, which describes a database. */
     PAGE_SIZE_MIN = 512,
     PAGE_SIZE_MAX = 32 * 1024,
     PAGE_HEADER_SIZE = LMDB_PAGE_HEADER_BYTES,
     NODE_HEADER_SIZE = 8,
     KEY_MAX = 511,
-    VALUE_MAX = 256 << 20, /* far above any row; bounds what a forged file can make us allocate */
+    /* No real row is nearly this large.  The limit keeps a forged file from making us allocate
+     * unlimited memory. */
+    VALUE_MAX = 256 << 20,
 };
 
 /* The handles of LMDB's own two databases. */
@@ -35,13 +44,17 @@ struct page {
     uint16_t pad, flags;
     union {
         struct {
+            /* In a branch or a leaf, the offsets at which the free space begins and ends. */
             uint16_t lower, upper;
-        }; /* bounds of the page's free space */
-        uint32_t n; /* of an overflow: the number of pages */
+        };
+        uint32_t n; /* In an overflow page, the number of adjacent pages that hold the value. */
     };
-    unsigned char rest[PAGE_SIZE_MAX - PAGE_HEADER_SIZE]; /* starts with uint16_t node offsets */
+    /* A branch or a leaf begins here with the 16-bit offset of each node. */
+    unsigned char rest[PAGE_SIZE_MAX - PAGE_HEADER_SIZE];
 };
 
+/* LMDB's MDB_db, which describes one B-tree.  In the tree of the free list, `pad` holds the file's
+ * page size. */
 struct tree {
     uint32_t pad;
     uint16_t flags, depth;
@@ -51,6 +64,7 @@ struct tree {
 #define META_MAGIC 0xBEEFC0DEu
 enum { META_VERSION = 1 };
 
+/* The contents of a meta page, after the page header. */
 struct meta {
     uint32_t magic, version;
     uint64_t address, map_size;
@@ -58,11 +72,15 @@ struct meta {
     uint64_t last_page, transaction;
 };
 
+/* The header of a node.  In a leaf, `low` and `high` are the two halves of the value's size.  In a
+ * branch, they and `flags` are the three 16-bit pieces of the child's page number. */
 struct node {
     uint16_t low, high, flags, key_size;
 };
 
-/* False: node `i`, or its key, is not inside the page.  `left`: the bytes from `content` on. */
+/* Copies the header of node number `i` to *out.  Sets *content to the node's key, and *left to the
+ * number of bytes from there to the end of the page.  Returns false if the node or its key does not
+ * lie inside the page. */
 static inline bool node_at(size_t page_size, const struct page *page, uint32_t i, struct node *out,
                            const unsigned char **content, size_t *left)
 {
@@ -81,6 +99,7 @@ static inline uint32_t value_size(const struct node *node)
     return node->low | (uint32_t)node->high << 16;
 }
 
+/* Returns the bytes that a node takes in its page.  LMDB pads each node to an even size. */
 static inline size_t node_size(const struct page *page, const struct node *node)
 {
     size_t size = NODE_HEADER_SIZE + (size_t)node->key_size;

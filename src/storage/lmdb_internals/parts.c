@@ -1,15 +1,17 @@
-/* parts.c - cuts a record into whole pages, and its remainder into small rows that share pages.
+/* parts.c - cuts a large record into parts that each fill a page, and its remainder into small
+ * parts that share leaf pages.
  *
- * The key of a part is the record's id, then the complement of the bytes that remain from this part
- * on.  So the parts are in order, the first key gives the size, and gaps show.  With pages of
- * 4 KiB, a record of 8,800 bytes is:
+ * A part's key is the record's id, followed by the bitwise complement of the number of bytes that
+ * remain from this part on.  So the parts sort in order, the first key gives the record's size, and
+ * a missing part is noticed.  With pages of 4 KiB, a record of 8,800 bytes is stored as:
  *
- *     id ~8800 -> 4080 bytes      a page of its own
- *     id ~4720 -> 4080 bytes      another, anywhere in the file
- *     id ~640  ->  500 bytes      what still fits in the last leaf
- *     id ~140  ->  140 bytes
+ *       id ~8800 -> 4080 bytes      a page of its own
+ *       id ~4720 -> 4080 bytes      another page, anywhere in the file
+ *       id ~640  ->  500 bytes      as much as still fits into the last leaf
+ *       id ~140  ->  140 bytes
  *
- * A new record gets the highest id, so parts are always appended, and fill their leaves. */
+ * A new record gets the highest id.  So parts always go to the end of the database, and LMDB leaves
+ * their leaf pages full. */
 #include "parts.h"
 
 #include "../lmdb/lmdb_env.h"
@@ -25,8 +27,11 @@
 enum {
     REMAINING_SIZE = 4,
     PART_KEY_SIZE = PARTS_ID_SIZE + REMAINING_SIZE,
-    PART_OVERHEAD = NODE_HEADER_SIZE + PART_KEY_SIZE + 3, /* with its offset and padding */
-    SMALL_PARTS_PER_PAGE = 8, /* at most an eighth of a page stays empty */
+    /* Besides its header and key, a node takes 2 bytes for its offset in the page, and up to 1 byte
+     * of padding. */
+    PART_OVERHEAD = NODE_HEADER_SIZE + PART_KEY_SIZE + 3,
+    /* A part that would fill at least seven eighths of a page gets a page of its own. */
+    SMALL_PARTS_PER_PAGE = 8,
 };
 
 static bool belongs_to(struct slice key, const void *id)
@@ -44,10 +49,12 @@ static bool is_in_leaf(struct slice key, struct slice part)
     return part.data == (const char *)key.data + key.size;
 }
 
-/* ---- writing */
+/* ---- Writing */
 
-/* Fills the last leaf with as few rows as possible.  LMDB does not expose a leaf's free space, so
- * parts stay small until the transaction has started a new leaf. */
+/* Returns the size of the next part, given that `remaining` bytes of the record are left.  A small
+ * part fills the free space of the last leaf page, so that few parts are needed.  LMDB does not
+ * reveal that free space.  Until this transaction has started a new leaf, `leaf_used` is 0, and
+ * parts are kept to an eighth of a page. */
 static size_t part_size(size_t page_size, size_t leaf_used, size_t remaining)
 {
     size_t whole = page_size - PAGE_HEADER_SIZE, share = whole / SMALL_PARTS_PER_PAGE;
@@ -59,7 +66,8 @@ static size_t part_size(size_t page_size, size_t leaf_used, size_t remaining)
     return MIN(remaining, node - PART_OVERHEAD);
 }
 
-/* `stat` is from before the part was appended, and is updated. */
+/* Updates the estimate of how full the last leaf page is, after a part of `size` bytes was
+ * appended.  *stat must be from before the append, and is brought up to date. */
 static void note_part(struct lmdb_txn *txn, MDB_dbi dbi, MDB_stat *stat, size_t size)
 {
     size_t leaves = stat->ms_leaf_pages;
@@ -71,7 +79,8 @@ static void note_part(struct lmdb_txn *txn, MDB_dbi dbi, MDB_stat *stat, size_t 
         txn->parts.leaf_used += node;
 }
 
-/* Moves `size` bytes from the pieces to `out`.  Returns the piece to continue with. */
+/* Copies `size` bytes from consecutive slices to `out`, beginning with *piece.  Returns the slice
+ * to continue with, from which it has removed the copied bytes. */
 static struct slice *gather(struct slice *piece, unsigned char *out, size_t size)
 {
     for (; piece->size < size; piece++) {
@@ -139,7 +148,7 @@ size_t parts_find_stranded(struct lmdb_txn *txn, MDB_dbi dbi, const void *id,
     return n;
 }
 
-/* ---- reading */
+/* ---- Reading */
 
 bool parts_join(struct parts_joiner *joiner, struct slice key, struct slice part)
 {
@@ -164,14 +173,17 @@ bool parts_join(struct parts_joiner *joiner, struct slice key, struct slice part
     return joiner->missing == 0;
 }
 
-/* `op`: MDB_SET_RANGE for the record's first part, then MDB_NEXT. */
+/* Moves to a part of the record `id`: to its first part with MDB_SET_RANGE, or to the next with
+ * MDB_NEXT.  Returns false if the row there belongs to another record. */
 static bool move(MDB_cursor *cursor, const void *id, MDB_cursor_op op, MDB_val *key, MDB_val *part)
 {
     *key = val_of(slice_of(id, PARTS_ID_SIZE));
     return mdb_cursor_get(cursor, key, part, op) == 0 && belongs_to(slice_of_val(*key), id);
 }
 
-/* Requests each run of adjacent pages.  Finding a part does not touch its page. */
+/* Asks the kernel to read the overflow pages of the record `id`, with one request for each run of
+ * adjacent pages.  The loop does not wait for those pages, because LMDB computes a value's address
+ * without touching it. */
 static void request_pages(MDB_cursor *cursor, const void *id, struct readahead *readahead)
 {
     MDB_val key, part;
@@ -189,7 +201,8 @@ static void request_pages(MDB_cursor *cursor, const void *id, struct readahead *
     readahead_row(readahead, run);
 }
 
-/* A scan mostly continues in the next page, where the processor does not look ahead by itself. */
+/* In a scan, the next part usually lies in the next page.  The processor's prefetcher stops at page
+ * boundaries, so load that page into its cache explicitly. */
 static void prefetch_next_page(MDB_val part)
 {
     enum { CACHE_LINE = 64 };

@@ -1,7 +1,8 @@
-/* parts.h - stores a large record in the database `parts`, in rows of at most one page.
+/* parts.h - stores a large record in the database `parts`, cut into rows of at most one page.
  *
- * LMDB needs adjacent pages for a larger value, and rounds it up to whole pages.  Parts can use any
- * free page, and waste little. */
+ * LMDB would need adjacent pages for a larger value, and would round its size up to whole pages.
+ * Parts can use any free page, and waste little.  Each record has an id, which the table that owns
+ * the record stores in place of the value. */
 #ifndef STORAGE_LMDB_INTERNALS_PARTS_H
 #define STORAGE_LMDB_INTERNALS_PARTS_H
 
@@ -13,7 +14,8 @@
 
 struct readahead;
 
-/* An id is shorter than a checksum, so its size distinguishes it from every stored value. */
+/* Every ordinary value ends with a checksum of at least 8 bytes.  So a stored value of 7 bytes can
+ * only be the id of a record in `parts`. */
 enum { PARTS_ID_SIZE = 7, PARTS_STRANDED_MAX = 3 };
 
 static inline bool parts_is_id(struct slice value)
@@ -21,39 +23,52 @@ static inline bool parts_is_id(struct slice value)
     return value.size == PARTS_ID_SIZE;
 }
 
-/* Appends a record: the first `size` bytes of the `pieces`, which are consumed. */
+/* Stores a new record, and writes its id to `id`.  The record is the first `size` bytes of the
+ * slices in `pieces`, joined together.  The function modifies those slices. */
 void parts_write(struct lmdb_txn *txn, MDB_dbi dbi, struct slice *pieces, size_t size,
                  unsigned char id[PARTS_ID_SIZE]);
 void parts_delete(struct lmdb_txn *txn, MDB_dbi dbi, const void *id);
 
-/* Call after a sweep deletes record `id`.  Returns the count and ids of the records between `id`
- * and the transaction's previous deletion, if they are few and none has a page of its own. */
+/* Finds records that are left alone in half-empty leaf pages, so that the caller can move them.
+ * Call this after deleting the record `id` from the history.  It looks at the records between `id`
+ * and the one that this transaction deleted before.  If there are at most PARTS_STRANDED_MAX, and
+ * none has a page of its own, it stores their ids in `out` and returns their number.  Otherwise it
+ * returns 0. */
 size_t parts_find_stranded(struct lmdb_txn *txn, MDB_dbi dbi, const void *id,
                            unsigned char out[PARTS_STRANDED_MAX][PARTS_ID_SIZE]);
 
-/* Lets the reads of one transaction share a cursor: the next record then needs no search.  Starts
- * zeroed. */
+/* Lets the reads of one transaction share a cursor, so that reading consecutive records needs no
+ * search.  Zero this struct before its first use. */
 struct parts_reader {
-    struct readahead *readahead; /* or NULL */
-    const void *first;           /* the first part of the latest record, in the map */
+    /* If not NULL, each read first requests the record's pages from the disk. */
+    struct readahead *readahead;
+    /* The address in LMDB's map of the first part of the record that was read last. */
+    const void *first;
     MDB_cursor *cursor;
-    uint64_t next; /* the id after the record at whose end the cursor is; or 0 */
+    /* The id of the record that follows the cursor's position, or 0 if that is not known. */
+    uint64_t next;
 };
 
-/* A copy of the record; NULL if a part is missing or misplaced.  `reader` may be NULL. */
+/* Returns a copy of the record `id`, which the caller must release.  Returns NULL if a part is
+ * missing or misplaced.  `reader` may be NULL. */
 struct blob *parts_read(MDB_txn *txn, MDB_dbi dbi, const void *id, struct parts_reader *reader);
-/* Must be called before the transaction ends.  The reader can then be reused. */
+/* Closes the reader's cursor, which must happen before its transaction ends.  The reader can then
+ * be used again. */
 void parts_reader_reset(struct parts_reader *reader);
 
-/* Joins the rows of `parts`, which need not be trusted.  Starts zeroed. */
+/* Joins the rows of the database `parts` into records, and checks them, so they may come from a
+ * damaged file.  Zero this struct before its first use. */
 struct parts_joiner {
-    struct blob *record; /* the latest; the caller releases the last one */
-    size_t missing;      /* bytes at its end */
+    /* The record that is being joined.  When the caller is done with the joiner, it must release
+     * this reference. */
+    struct blob *record;
+    size_t missing; /* How many bytes at the end of `record` have not arrived yet. */
     unsigned char id[PARTS_ID_SIZE];
     bool malformed;
 };
 
-/* Takes the next row.  True: it has completed `record`. */
+/* Adds the next row of the database `parts`.  Returns true if that row has completed
+ * joiner->record. */
 bool parts_join(struct parts_joiner *joiner, struct slice key, struct slice part);
 
 #endif

@@ -1,6 +1,8 @@
-/* readahead.c - does what MDB_NORDAHEAD does, for an environment that is open already, and
- * requests pages before they are needed.  A table's leaves are scattered over the file, so the next
- * ones are found through the tree.  These calls are only hints, so their errors are ignored. */
+/* readahead.c - turns the kernel's readahead off for an open LMDB environment, as MDB_NORDAHEAD
+ * would have at opening, and requests pages before they are needed.
+ *
+ * A table's leaf pages are scattered over the file, so a scan finds the next ones through the
+ * branch pages.  The calls of madvise are only hints, so their errors are ignored. */
 #include "readahead.h"
 
 #include "../lmdb/lmdb_env.h"
@@ -16,7 +18,9 @@
 #include <unistd.h>
 
 enum {
-    REQUEST_BYTES = 128 * 1024, /* a disk's default readahead; the kernel may ignore any more */
+    /* This is the default readahead of a disk.  The kernel may ignore the rest of a larger
+     * request. */
+    REQUEST_BYTES = 128 * 1024,
     SCAN_PAGES_MIN = 4,
     SCAN_LEAVES_MAX = 64,
 };
@@ -26,7 +30,9 @@ static uintptr_t page_start(uintptr_t address)
     return address & ~((uintptr_t)getpagesize() - 1);
 }
 
-/* LMDB does not expose its map's address, so derive it from a page's number.  NULL: unknown. */
+/* Returns the address of LMDB's map, or NULL if it cannot be found.  LMDB does not reveal it.  But
+ * a key points into a page, and the page's header has its number, which gives its offset in the
+ * map. */
 static void *find_map(MDB_txn *txn, MDB_dbi dbi)
 {
     MDB_cursor *cursor;
@@ -41,7 +47,9 @@ static void *find_map(MDB_txn *txn, MDB_dbi dbi)
         return NULL;
     const struct page *page = (const void *)page_start((uintptr_t)key.mv_data);
     struct page *first = (void *)((uintptr_t)page - page->number * stat.ms_psize);
-    unsigned char resident; /* the number may be damaged */
+    /* If the page number is damaged, `first` may be any address.  So ask mincore whether it is
+     * mapped before reading the magic number there. */
+    unsigned char resident;
     bool is_meta = mincore(first, 1, &resident) == 0 && (resident & 1) &&
                    memcmp(first->rest, &(uint32_t){ META_MAGIC }, sizeof(uint32_t)) == 0;
     return is_meta ? first : NULL;
@@ -60,7 +68,7 @@ void readahead_adjust(struct state_env *env, MDB_txn *txn, uint64_t used_bytes)
     atomic_store(&env->exceeds_memory, exceeds);
 }
 
-/* Does not wait for the pages. */
+/* Asks the kernel to read the map's pages between two addresses, and does not wait for them. */
 static void request(uintptr_t from, uintptr_t to)
 {
     for (uintptr_t at = page_start(from); at < to; at += REQUEST_BYTES)
@@ -84,7 +92,7 @@ void readahead_row(struct readahead *scan, struct slice row)
     scan->requested = to;
 }
 
-/* Adjacent ones go into one request. */
+/* Requests leaves[from] up to leaves[to - 1].  Adjacent pages are combined into one request. */
 static void request_leaves(const uintptr_t *leaves, unsigned from, unsigned to)
 {
     for (unsigned i = from; i < to; i++) {
@@ -96,7 +104,8 @@ static void request_leaves(const uintptr_t *leaves, unsigned from, unsigned to)
     }
 }
 
-/* The longer a scan has been, the further it looks ahead. */
+/* The more leaf pages a scan has passed, the more it requests ahead.  So a short scan wastes few
+ * reads. */
 void readahead_scan(struct leaf_scan *scan, const struct state_env *env, MDB_txn *txn,
                     enum state_table table, struct slice key)
 {

@@ -1,10 +1,12 @@
-/* reader_table.c - gives this process an id in LMDB's reader table that no other process has.
+/* reader_table.c - gives this process an id in LMDB's reader table that no other process has, and
+ * reads that table.
  *
- * LMDB names a reader by its pid, and locks the byte at that offset of lock.mdb to show that it is
- * alive.  In containers a node and a tool are often both process 1.  The second could then not read
- * at all, and a restarted node would take the slots of its dead predecessor for its own and never
- * clear them.  LMDB has no option for the id, so this file overrides getpid: while an environment
- * is created or closed, it returns a random number above all real pids. */
+ * LMDB identifies a reader by its pid, and locks the byte at that offset of lock.mdb to show that
+ * the reader is alive.  In containers, a node and a tool are often both process 1, and the second
+ * of them could not read at all.  Also, a restarted node would mistake the slots of its dead
+ * predecessor for its own, and never clear them.  LMDB has no option for the id, so this file
+ * overrides getpid.  While an environment is being created or closed, getpid returns a random
+ * number above all real pids. */
 #include "reader_table.h"
 #include "../files.h"
 #include "../lmdb/loop_reader.h"
@@ -34,7 +36,8 @@ long reader_own_id(void)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     pthread_once(&once, draw_seed);
-    return ID_MIN + (seed + syscall(SYS_getpid)) % ID_MIN; /* a forked child has another id */
+    /* Adding the real pid gives a forked child, which inherits `seed`, a different id. */
+    return ID_MIN + (seed + syscall(SYS_getpid)) % ID_MIN;
 }
 
 pid_t getpid(void)
@@ -53,7 +56,9 @@ int lmdb_env_create(MDB_env **out)
 void lmdb_env_close(MDB_env *env)
 {
     int fd = -1;
-    if (mdb_env_get_fd(env, &fd) == 0) /* if the file was removed, it is freed in steps */
+    /* The data file may have been removed, and then the last close frees all its blocks at once.
+     * Keep a descriptor, so that files_close_paced can free them gradually. */
+    if (mdb_env_get_fd(env, &fd) == 0)
         fd = fcntl(fd, F_DUPFD_CLOEXEC, 0);
     loop_reader_detach(env);
     in_lmdb = true;
@@ -63,7 +68,8 @@ void lmdb_env_close(MDB_env *env)
         files_close_paced(fd);
 }
 
-/* LMDB's own descriptor of lock.mdb, or -1.  Closing another one would drop our locks. */
+/* Returns LMDB's own descriptor of lock.mdb, or -1.  We cannot open the file a second time, because
+ * closing that descriptor would drop all locks that this process holds on the file. */
 static int find_lock_descriptor(MDB_env *env)
 {
     const char *path;
@@ -84,13 +90,14 @@ static int find_lock_descriptor(MDB_env *env)
     return fd;
 }
 
-/* The kernel translates the pid of a lock's holder into the caller's namespace. */
+/* Each live reader locks the byte of lock.mdb at the offset `id`.  F_GETLK reports the holder of
+ * that lock, with its pid translated into our pid namespace. */
 bool reader_find_process(MDB_env *env, long id, long *pid)
 {
     struct flock lock = { .l_type = F_WRLCK, .l_whence = SEEK_SET, .l_start = id, .l_len = 1 };
     *pid = 0;
     if (fcntl(find_lock_descriptor(env), F_GETLK, &lock) != 0)
-        return true; /* not known */
+        return true; /* The lock cannot be tested, so assume that the process is alive. */
     if (lock.l_pid > 0)
         *pid = lock.l_pid;
     return lock.l_type != F_UNLCK;

@@ -1,4 +1,5 @@
-/* reader_table.h - LMDB's table of readers, for processes in different pid namespaces. */
+/* reader_table.h - makes LMDB's reader table work for processes in different pid namespaces, and
+ * lists the readers in it. */
 #ifndef STORAGE_LMDB_INTERNALS_READER_TABLE_H
 #define STORAGE_LMDB_INTERNALS_READER_TABLE_H
 
@@ -6,15 +7,17 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-/* Always use these instead of mdb_env_create and mdb_env_close. */
+/* Always call these instead of mdb_env_create and mdb_env_close.  They make LMDB use reader_own_id
+ * in place of the pid. */
 int lmdb_env_create(MDB_env **out);
 void lmdb_env_close(MDB_env *env);
 
-/* This process's id in the table of readers. */
+/* Returns the id by which this process appears in LMDB's reader table.  It is random, and above all
+ * real pids. */
 long reader_own_id(void);
 
-/* Whether the process with this id in the table is alive.  `pid` is its pid in our namespace; 0 if
- * it has none there. */
+/* Returns true if the process that has `id` in the reader table is alive.  Sets *pid to its pid in
+ * our pid namespace, or to 0 if it has none there. */
 bool reader_find_process(MDB_env *env, long id, long *pid);
 
 /* One occupied slot of the reader table. */

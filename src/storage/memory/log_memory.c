@@ -1,5 +1,6 @@
-/* log_memory.c - the log store on a simulated disk.  It has the contract of log_lmdb.c but no
- * thread: a job is written at submit or, while the disk is held, when the test says so. */
+/* log_memory.c - the log store on a simulated disk.  It behaves like log_lmdb.c, but has no thread.
+ * It writes each job during `submit`, unless a test has set the disk's flag `held` to delay the
+ * jobs. */
 #include "../meta_rows.h"
 #include "../term_runs.h"
 #include "memory_disk.h"
@@ -15,7 +16,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { DEFAULT_BYTES_LOG2 = 36 }; /* as the LMDB store's map */
+/* The store reports 64 GiB as its default size, like the map of the LMDB store. */
+enum { DEFAULT_BYTES_LOG2 = 36 };
 
 struct log_memory {
     struct log_store base;
@@ -111,7 +113,8 @@ static void log_submit(struct log_store *store, struct log_job *job)
 
 static void log_drain(struct log_store *store, log_done_fn *done, void *arg)
 {
-    /* Jobs that `done` submits complete in a later drain. */
+    /* Detach the list first.  A job that the callback submits is then delivered by a later drain,
+     * and not by this loop. */
     struct job_list ready = STAILQ_HEAD_INITIALIZER(ready);
     STAILQ_CONCAT(&ready, &self(store)->done);
     struct job_link *link;
@@ -186,7 +189,8 @@ static void log_stats_get(struct log_store *store, struct log_stats *out)
 static void log_close(struct log_store *store)
 {
     self(store)->disk->log_store = NULL;
-    log_memory_crash(self(store), SIZE_MAX); /* which loses nothing */
+    /* A clean close is a crash that writes all queued jobs first. */
+    log_memory_crash(self(store), SIZE_MAX);
 }
 
 static const struct log_store_ops ops = {

@@ -1,6 +1,7 @@
-/* memory_disk.c - the contents of a simulated disk: the log, its `meta` and the state's tables.
- * Data has the same form as in LMDB, so the same checksums detect a flipped bit.  In tests,
- * tests/support/memory_faults.c controls when jobs are written and what a crash loses. */
+/* memory_disk.c - the contents of a simulated disk: the log, its `meta` rows and the state's
+ * tables.  Entries and values have the same bytes as in LMDB, so the same checksums detect a
+ * flipped bit.  In tests, tests/support/memory_faults.c controls when jobs are written and what a
+ * crash loses. */
 #include "memory_disk.h"
 
 #include "../meta_rows.h"
@@ -16,7 +17,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-/* ---- space */
+/* ---- Simulated disk space */
 
 struct store_space memory_space(const struct memory_disk *disk, const struct memory_file *file,
                                 uint64_t map_bytes)
@@ -39,7 +40,7 @@ void memory_allocate(struct memory_disk *disk, struct memory_file *file, uint64_
         options->wake(options->wake_arg);
 }
 
-/* ---- the log */
+/* ---- The log's entries */
 
 struct blob *memory_log_at(const struct memory_log *log, raft_index index)
 {
@@ -96,7 +97,7 @@ void memory_log_append(struct memory_log *log, raft_index index, struct slice re
     log->bytes += record.size;
 }
 
-/* ---- meta */
+/* ---- The log's `meta` rows */
 
 void memory_meta_put(struct memory_disk *disk, const struct meta_put *row)
 {
@@ -116,14 +117,15 @@ const struct meta_put *memory_meta_get(const struct memory_disk *disk, const cha
     return NULL;
 }
 
-/* ---- the tables */
+/* ---- The state's tables */
 
 static int row_compare(const struct memory_row *a, const struct memory_row *b)
 {
     return slice_compare(a->key, b->key);
 }
 
-/* RB_GENERATE_STATIC of libbsd relies on a name that its header leaves undefined on Linux. */
+/* libbsd's RB_GENERATE_STATIC does not compile on Linux, where its header leaves a macro that it
+ * needs undefined.  So this line spells out its expansion. */
 RB_GENERATE_INTERNAL(memory_table, memory_row, node, row_compare, static __attribute__((unused)))
 
 struct memory_row *memory_table_seek(struct memory_table *table, struct slice key)
@@ -204,7 +206,7 @@ void memory_tables_free(struct memory_table tables[STATE_TABLES])
     }
 }
 
-/* ---- the disk */
+/* ---- The disk as a whole */
 
 enum err memory_verify_state(struct memory_disk *disk)
 {

@@ -1,5 +1,6 @@
-/* snapshot_memory.c - the snapshot store on a simulated disk.  It has the contract of
- * snapshot_lmdb.c but no thread.  It keeps whole streams, and reads one when it is complete. */
+/* snapshot_memory.c - the snapshot store on a simulated disk.  It behaves like snapshot_lmdb.c, but
+ * has no thread.  It keeps each snapshot as one buffer, and decodes an incoming snapshot only when
+ * all its bytes have arrived. */
 #include "../snapshot/snapshot_info.h"
 #include "../snapshot/state_stream.h"
 #include "memory_disk.h"
@@ -17,10 +18,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* The received bytes of a snapshot survive a simulated crash in whole blocks of this size. */
 enum { SYNC_EVERY = 4096 };
 
 struct memory_outgoing {
-    uint64_t number; /* 0: a free slot */
+    uint64_t number; /* The number by which jobs name this snapshot, or 0 if the slot is free. */
     struct blob *bytes;
 };
 
@@ -39,7 +41,7 @@ static struct snapshot_memory *self(struct snapshot_store *store)
     return (struct snapshot_memory *)store;
 }
 
-/* ---- outgoing */
+/* ---- Outgoing snapshots */
 
 static struct memory_outgoing *find_outgoing(struct snapshot_memory *store, uint64_t number)
 {
@@ -110,7 +112,7 @@ static enum err drop_outgoing(struct snapshot_memory *store, uint64_t number)
     return OK;
 }
 
-/* ---- incoming */
+/* ---- The incoming snapshot */
 
 static enum err begin(struct snapshot_memory *store, struct snapshot_job *job)
 {
@@ -160,7 +162,7 @@ static enum err verify(struct memory_disk *disk, const struct state_checks *chec
     return err;
 }
 
-/* ---- jobs */
+/* ---- Running jobs */
 
 static enum err work(struct snapshot_memory *store, struct snapshot_job *job)
 {
@@ -169,7 +171,9 @@ static enum err work(struct snapshot_memory *store, struct snapshot_job *job)
         return create_snapshot(store, job);
     case SNAPSHOT_READ:
         return read_chunk(store, job);
-    case SNAPSHOT_SPOOL: /* only a full disk streams */
+    /* This store reports a snapshot as `streamed` only if the disk is full, so a temporary copy
+     * never fits. */
+    case SNAPSHOT_SPOOL:
         return ERR_NO_SPACE;
     case SNAPSHOT_DROP:
         return drop_outgoing(store, job->file);
@@ -186,7 +190,8 @@ static enum err work(struct snapshot_memory *store, struct snapshot_job *job)
         return memory_verify_state(store->disk);
     case SNAPSHOT_END_SCRUB:
         return OK;
-    case SNAPSHOT_REWRITE: /* there are no files; see log_store_ops.rewrite */
+    /* A simulated disk has no files to defragment, so the node never submits this job. */
+    case SNAPSHOT_REWRITE:
         break;
     }
     return ERR_INTERNAL;
@@ -237,7 +242,8 @@ static void snapshot_drain(struct snapshot_store *base, snapshot_done_fn *done, 
     }
 }
 
-/* The submitter owns the jobs, except for the bytes of undelivered reads and writes. */
+/* Releases the bytes of the reads and writes that will never be delivered.  The jobs themselves
+ * belong to their submitter. */
 static void free_bytes(struct job_list *jobs)
 {
     struct job_link *link;

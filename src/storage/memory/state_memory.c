@@ -1,5 +1,5 @@
-/* state_memory.c - the state store on a simulated disk.  It has the contract of state_lmdb.c but no
- * thread.  Writes are deferred while a read is open, so that the read sees one version. */
+/* state_memory.c - the state store on a simulated disk.  It behaves like state_lmdb.c, but has no
+ * thread.  The tables keep only one version, so writes wait while a read is open. */
 #include "../value_checksum.h"
 #include "memory_disk.h"
 
@@ -14,7 +14,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { DEFAULT_BYTES_LOG2 = 36 }; /* as the LMDB store's map */
+/* The store reports 64 GiB as its default size, like the map of the LMDB store. */
+enum { DEFAULT_BYTES_LOG2 = 36 };
 
 struct state_memory {
     struct state_store base;
@@ -22,11 +23,14 @@ struct state_memory {
     struct storage_options options;
     struct job_list unwritten, done;
     size_t n_unwritten;
-    unsigned cursors; /* open; none outlives its read */
+    unsigned cursors; /* The number of open cursors, which must be 0 when the read ends. */
     bool reading;
 
-    bool installing; /* submitted; completion not yet delivered */
-    bool installed;  /* on the disk; the loop still sees `old` */
+    /* True from the call of `install` until `drain` reports that the snapshot is installed. */
+    bool installing;
+    /* True once the snapshot has replaced the disk's tables.  Until the next `drain`, reads still
+     * see the tables in `old`. */
+    bool installed;
     state_installed_fn *install_done;
     void *install_arg;
     struct memory_table old[STATE_TABLES];
@@ -36,7 +40,7 @@ struct state_memory {
 struct state_cursor {
     struct state_memory *store;
     enum state_table table;
-    struct memory_row *at; /* NULL: not positioned */
+    struct memory_row *at; /* The current row, or NULL if the cursor is not on a row. */
 };
 
 static struct state_memory *self(struct state_store *store)
@@ -73,7 +77,7 @@ static enum err install_row(void *disk, const struct stream_row *row)
     return OK;
 }
 
-/* The incoming snapshot becomes the state; the one before moves to `old`. */
+/* Makes the incoming snapshot the disk's state, and moves the previous tables to `old`. */
 static void replace_tables(struct memory_disk *disk, struct memory_table old[STATE_TABLES])
 {
     memcpy(old, disk->tables, sizeof disk->tables);
@@ -96,7 +100,8 @@ static raft_index applied_index(struct memory_disk *disk)
     return index;
 }
 
-/* At opening: finishes the installation that the log's row `install` requests. */
+/* When the store is opened, this finishes the installation of a snapshot that the log's `meta` row
+ * `install` asks for. */
 static void finish_install(struct memory_disk *disk)
 {
     const struct meta_put *row = memory_meta_get(disk, "install");
@@ -107,7 +112,8 @@ static void finish_install(struct memory_disk *disk)
         replace_tables(disk, old);
         memory_tables_free(old);
     }
-    /* No entry may be missing between state and log.  In memory only a bug can cause that. */
+    /* No entry may be missing between the state and the log.  A simulated disk loses no files, so
+     * only a bug can cause that. */
     ASSERT(disk->log.base <= applied_index(disk));
 }
 
@@ -300,7 +306,8 @@ static void state_close(struct state_store *store)
 {
     ASSERT(!self(store)->reading);
     self(store)->disk->state_store = NULL;
-    state_memory_crash(self(store), SIZE_MAX); /* which loses nothing */
+    /* A clean close is a crash that writes all queued jobs first. */
+    state_memory_crash(self(store), SIZE_MAX);
 }
 
 static const struct state_store_ops ops = {

@@ -1,9 +1,10 @@
-/* snapshot_incoming.c - verifies each block of a stream as it arrives, and appends its rows to a
- * new state.
+/* snapshot_incoming.c - verifies each block of a snapshot as it arrives, and appends its rows to a
+ * new state file.
  *
- * No progress is recorded.  Commits end at blocks, and equal rows give equal bytes, so after a
- * restart the stored rows are encoded again to find the offset.  The checksum of the next block
- * depends on all earlier ones, and so proves that the crash has changed nothing. */
+ * A transfer can resume after a restart, although its offset is not recorded.  Each commit ends at
+ * the end of a block, and equal rows always encode to equal bytes.  So the new process encodes the
+ * stored rows again, which gives the offset.  The checksum of the next block depends on all earlier
+ * blocks, and so proves that the crash has changed no row. */
 #include "../crash_point.h"
 #include "../files.h"
 #include "../lmdb/allocation.h"
@@ -53,8 +54,11 @@ void incoming_close(struct incoming *in)
 enum err incoming_abort(struct incoming *in)
 {
     incoming_close(in);
-    int code = 0, fd = open_data(in); /* to free it in steps */
-    /* `info` first: without it the data is ignored. */
+    /* Keep the data file open while it is removed, so that files_close_paced can free its blocks
+     * gradually. */
+    int code = 0, fd = open_data(in);
+    /* Remove the file `info` first.  If a crash interrupts the removal, a start ignores data
+     * without `info`. */
     files_remove(&code, in->directory->path, INCOMING_DIRECTORY "/info");
     files_remove_environment(&code, in->directory->path, INCOMING_DIRECTORY);
     if (fd >= 0)
@@ -68,22 +72,25 @@ static enum err discard(struct incoming *in, enum err err, const char *why)
     log_warn("an incoming snapshot was dropped", "path=%s index=%" PRIu64 " why=\"it %s\" err=%s",
              in->directory->path, in->progress.info.index, why, err_name(err));
     enum err removed = incoming_abort(in);
-    (void)removed; /* the next BEGIN tries again */
+    (void)removed; /* If the removal has failed, the next SNAPSHOT_BEGIN tries it again. */
     return err;
 }
 
-/* ---- beginning */
+/* ---- Beginning or resuming a transfer */
 
 static enum err replay_piece(void *arg, struct slice piece, const struct stream_row *first)
 {
     struct incoming *in = arg;
     if (first == NULL && in->size > 0 && !in->progress.verified)
-        return OK; /* the trailer must come from the sender */
+        /* This is the trailer that our own encoder adds after the stored rows.  Skip it, because
+         * the sender may have more rows. */
+        return OK;
     in->size += piece.size;
     return row_decoder_feed(&in->reader.decoder, piece);
 }
 
-/* Resumes the transfer of an earlier process.  False: nothing usable is left. */
+/* Tries to resume a transfer of the same snapshot from the rows that are already in its file.
+ * Returns false if nothing usable is there. */
 static bool resume(struct incoming *in, const struct snapshot_job *job)
 {
     char file[ENV_PATH_MAX];
@@ -108,8 +115,12 @@ static bool resume(struct incoming *in, const struct snapshot_job *job)
     return err == OK && in->size <= job->info.size;
 }
 
-/* A rename needs no space, and leaves no moment at which a start would report damage.  That start
- * frees the blocks, since this process still reads them.  False: the state stays. */
+/* Gives up the current state to make space for the snapshot, if the job allows that and the
+ * snapshot then fits.  Returns false if the state stays.
+ *
+ * The data file is renamed and not deleted.  That needs no disk space, and in one atomic step tells
+ * the next start that the state was discarded and not damaged.  That start frees the blocks,
+ * because this process still reads them. */
 static bool discard_state(const struct incoming *in, const struct snapshot_job *job,
                           uint64_t needed, uint64_t map)
 {
@@ -122,7 +133,9 @@ static bool discard_state(const struct incoming *in, const struct snapshot_job *
            rename(file, discarded) == 0;
 }
 
-/* An LMDB file never shrinks, so the state of a node that has filled its disk has to go first. */
+/* Checks that the disk and the map have space for the snapshot.  An LMDB file never shrinks, so a
+ * state that has filled the disk may have to be discarded first.  In that case the process exits,
+ * and fetches the snapshot after its restart. */
 static enum err check_space(const struct incoming *in, const struct snapshot_job *job)
 {
     const struct snapshot_info *info = &job->info;
@@ -190,7 +203,7 @@ enum err incoming_begin(struct incoming *in, struct snapshot_job *job)
     return err == OK ? OK : discard(in, err, "cannot be created");
 }
 
-/* ---- receiving */
+/* ---- Receiving and verifying */
 
 enum err incoming_write(struct incoming *in, uint64_t offset, struct slice bytes)
 {
@@ -206,7 +219,9 @@ enum err incoming_write(struct incoming *in, uint64_t offset, struct slice bytes
     return err == OK ? OK : discard(in, state_stream_end(&in->reader, err), in->verifier.fault);
 }
 
-/* Opens the file as the installation will, which then needs no space for a lock file. */
+/* Lets the state machine load the received state.  It opens the folder in the same way as the
+ * installation will.  That creates lock.mdb now, so the installation cannot fail for lack of space
+ * for it. */
 static enum err try_loading(struct incoming *in)
 {
     char path[ENV_PATH_MAX], message[STORAGE_MESSAGE_MAX];
@@ -241,7 +256,8 @@ enum err incoming_verify(struct incoming *in, const struct snapshot_job *job)
         err = lmdb_err(snapshot_info_write(in->directory->path, &in->progress));
         crash_point("snapshot: verified");
     }
-    if (err == OK || is_cancelled()) /* the next process resumes */
+    /* If the process is shutting down, keep the data, so that the next start can resume. */
+    if (err == OK || is_cancelled())
         return err;
     return discard(in, err, verifier->fault[0] != '\0' ? verifier->fault : "cannot be stored");
 }

@@ -28,7 +28,8 @@ static size_t print(const struct snapshot_progress *progress, char out[INFO_TEXT
                             progress->verified);
 }
 
-/* Accepts only the exact output of `print`. */
+/* Parses the file's text.  To reject any deviation, it prints the result again and requires the
+ * same text. */
 static bool parse(const char *text, struct snapshot_progress *out)
 {
     char again[INFO_TEXT_MAX];

@@ -6,16 +6,19 @@
 #include <holdfast/wire.h>
 
 #define INCOMING_DIRECTORY "snapshot.incoming"
-#define SNAPSHOT_INFO_FORMAT "holdfast-snapshot 9" /* changes only with STATE_FORMAT */
+/* The number changes together with that in STATE_FORMAT. */
+#define SNAPSHOT_INFO_FORMAT "holdfast-snapshot 9"
 
 struct snapshot_progress {
     struct snapshot_info info;
-    bool verified; /* it has passed the verifier */
+    bool verified; /* True once the whole snapshot has been received and verified. */
 };
 
-/* Replaces the file in the data directory `path`, durably.  0 or errno. */
+/* Durably replaces the file `snapshot.incoming/info` in the data directory `path`.  Returns 0 or an
+ * errno. */
 int snapshot_info_write(const char *path, const struct snapshot_progress *progress);
-/* ERR_NOT_FOUND, ERR_CORRUPT (malformed), ERR_IO. */
+/* Reads the file `snapshot.incoming/info` in the data directory `path`.  Returns ERR_NOT_FOUND if
+ * it does not exist, ERR_CORRUPT if it is malformed, or ERR_IO. */
 MUST_CHECK enum err snapshot_info_read(const char *path, struct snapshot_progress *out);
 
 bool snapshot_info_equal(const struct snapshot_info *a, const struct snapshot_info *b);

@@ -1,8 +1,9 @@
-/* snapshot_lmdb.c - the snapshot store on LMDB.  The snapshot thread runs the jobs of the
- * outgoing snapshots and of the incoming one, and scrubs.
+/* snapshot_lmdb.c - the snapshot store on LMDB.  Its thread sends and receives snapshots, and runs
+ * the scrub, a slow check of the state's file for damage.
  *
- * It reads the state only in its own LMDB read transaction, in an environment to which it holds a
- * reference.  It shares nothing else with the other threads. */
+ * The thread reads the state only in its own LMDB read transactions, and holds a reference to the
+ * state's environment while it does.  It shares no other data with the event loop or the writer
+ * threads. */
 #include "../lmdb/lmdb_env.h"
 #include "../lmdb/state_env.h"
 #include "../writer_thread.h"
@@ -23,23 +24,31 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-/* A submitted job, with the reference that it needs. */
+/* A submitted job in the snapshot thread's queue. */
 struct task {
     struct job_link link;
     struct snapshot_job *job;
-    struct state_env *state; /* COPY, SCRUB, REWRITE: a reference */
+    /* A reference to the state's environment, for SNAPSHOT_COPY, SNAPSHOT_SCRUB and
+     * SNAPSHOT_REWRITE.  It is NULL for other jobs. */
+    struct state_env *state;
 };
 
 struct snapshot_lmdb {
     struct snapshot_store base;
-    struct state_store *state; /* borrowed; the loop's */
+    /* The state store, which only the event loop may use.  This store does not own it. */
+    struct state_store *state;
     struct writer *writer;
-    atomic_bool closing; /* cancels the job in progress, and those queued */
-    atomic_uint waiting; /* queued jobs, and the closing: they cancel a scrub */
+    atomic_bool closing; /* Setting this flag cancels the running job and all queued jobs. */
+    /* The number of queued jobs, plus 1 once the store is closing.  A running scrub stops when this
+     * is not 0. */
+    atomic_uint waiting;
 
-    uint64_t last_number; /* the snapshot thread's, like all below */
+    /* The number that the newest outgoing snapshot got.  Only the snapshot thread uses this field
+     * and those below. */
+    uint64_t last_number;
     struct slot {
-        uint64_t number; /* 0: free */
+        /* The number by which jobs name this snapshot, or 0 if the slot is free. */
+        uint64_t number;
         struct outgoing *snapshot;
     } slots[SNAPSHOT_FILES_MAX];
     struct incoming incoming;
@@ -50,16 +59,20 @@ static struct snapshot_lmdb *self(struct snapshot_store *store)
     return (struct snapshot_lmdb *)store;
 }
 
-/* ---- runs the verifier on the live state file.
+/* ---- The scrub runs the verifier on the state's live file.
  *
- * The digest belongs to one state, so one read transaction covers the whole pass, and pins the
- * pages that are freed meanwhile.  Pausing in proportion to the work leaves most of any disk and
- * processor to clients; the total of the pauses is bounded to keep the file from growing. */
+ * The totals that it checks belong to one version of the state, so one read transaction covers the
+ * whole scan.  The scrub pauses in proportion to its work, which leaves most of the disk and the
+ * processor to clients.  But its transaction keeps LMDB from reusing freed pages.  So the sum of
+ * the pauses is limited, to keep the file from growing. */
 
 enum {
+    /* The scrub works for at least this long between two pauses. */
     SLICE_US = 2000,
-    PAUSE_TIMES = 4,           /* as long as the slice before it took, */
-    PAUSE_MAX_US = 200 * 1000, /* because other jobs wait for the end of a pause */
+    PAUSE_TIMES = 4, /* A pause is this many times as long as the work before it. */
+    /* One pause is at most this long, because a newly submitted job waits for its end. */
+    PAUSE_MAX_US = 200 * 1000,
+    /* Once its pauses add up to this time, the scrub continues at full speed. */
     PAUSES_MAX_US = 60 * 1000 * 1000,
 };
 
@@ -81,14 +94,16 @@ static bool proceed(void *arg)
     return atomic_load_explicit(pace->waiting, memory_order_relaxed) == 0;
 }
 
-/* ERR_CORRUPT: damaged or unreadable, which is logged.  ERR_OVERLOADED: *waiting is not 0. */
+/* Verifies the state's file.  If the file is damaged or unreadable, logs that and returns
+ * ERR_CORRUPT.  Gives up with ERR_OVERLOADED as soon as *waiting, the number of queued jobs, is not
+ * 0. */
 static enum err scrub_state(struct state_env *state, const atomic_uint *waiting)
 {
     struct pace pace = { waiting, clock_monotonic_us(), 0 };
     struct verifier verifier;
     MDB_txn *txn;
     if (mdb_txn_begin(state->env, NULL, MDB_RDONLY, &txn) != 0)
-        return ERR_OVERLOADED; /* no free reader slot */
+        return ERR_OVERLOADED; /* All slots in LMDB's reader table are taken. */
     verifier_init(&verifier, NULL);
     verifier.proceed = proceed;
     verifier.arg = &pace;
@@ -101,7 +116,7 @@ static enum err scrub_state(struct state_env *state, const atomic_uint *waiting)
     return ERR_CORRUPT;
 }
 
-/* ---- jobs */
+/* ---- Running jobs */
 
 static enum err work_on_outgoing(struct snapshot_lmdb *store, struct task *task)
 {
@@ -129,7 +144,8 @@ static enum err work_on_outgoing(struct snapshot_lmdb *store, struct task *task)
     return OK;
 }
 
-/* The node sends a snapshot to itself. */
+/* Defragments the state by making an outgoing snapshot, and receiving it as the incoming snapshot.
+ * Receiving packs the rows into full pages. */
 static enum err rewrite_state(struct incoming *in, struct task *task)
 {
     struct snapshot_job *job = task->job, copy = { 0 };
@@ -210,7 +226,9 @@ static void snapshot_submit(struct snapshot_store *base, struct snapshot_job *jo
     writer_submit(store->writer, &task->link);
 }
 
-/* The submitter owns the job.  Its bytes are dropped, except those of a read that is delivered. */
+/* Frees the task, and returns its job, which belongs to the submitter.  It releases the bytes of a
+ * SNAPSHOT_WRITE.  If the store is closing, it also releases those of a SNAPSHOT_READ, which the
+ * submitter will never get. */
 static struct snapshot_job *end_task(struct job_link *link, bool is_closing)
 {
     struct snapshot_job *job = ((struct task *)link)->job;
@@ -230,7 +248,7 @@ static void snapshot_drain(struct snapshot_store *base, snapshot_done_fn *done, 
         done(arg, end_task(link, false));
 }
 
-/* ---- opening and closing */
+/* ---- Opening and closing */
 
 static void snapshot_close(struct snapshot_store *base)
 {

@@ -1,7 +1,10 @@
-/* snapshot_outgoing.c - serves a stream from a read transaction, without writing it anywhere.
+/* snapshot_outgoing.c - serves a snapshot directly from an LMDB read transaction, so that it needs
+ * no disk space.
  *
- * A first scan verifies the rows, finds the size and checksum to announce, and marks where each
- * block begins.  A read encodes its blocks again from their marks. */
+ * The snapshot is a stream of pieces: a header, blocks of rows, and a trailer (row_stream.h).  A
+ * first scan verifies the rows, computes the size and the checksum to announce, and notes the
+ * offset and the first key of each block.  A later read encodes the blocks that it needs again,
+ * from those keys on. */
 #include "../crash_point.h"
 #include "../disk_size.h"
 #include "../files.h"
@@ -28,18 +31,29 @@
 #include <sys/param.h>
 
 enum {
-    CACHED_BLOCKS = 4,    /* receivers read at different offsets, and a block may be large */
-    SPOOL_SPACE_PART = 4, /* of the free space; writes need the rest */
+    /* Keep several encoded blocks.  Receivers read at different offsets, and one block may be
+     * larger than one read. */
+    CACHED_BLOCKS = 4,
+    /* A temporary copy of the snapshot may take only a quarter of the free disk space, because
+     * writes need the rest. */
+    SPOOL_SPACE_PART = 4,
 };
 
+/* One piece of the stream: its header, a block of rows, or its trailer. */
 struct mark {
+    /* The place of the piece in the stream, and the seed of its checksum, which is the checksum of
+     * the previous piece. */
     uint64_t offset, size, seed;
-    unsigned table;     /* STATE_TABLES: the header or the trailer */
-    struct blob *bytes; /* all of such a piece, or the first key of a block */
+    /* The table of the block's first row, or STATE_TABLES for the header and the trailer. */
+    unsigned table;
+    /* For a block, the key of its first row.  For the header and the trailer, all their bytes. */
+    struct blob *bytes;
 };
 
 struct outgoing {
-    struct state_env *state; /* a reference; NULL once it is spooled to `fd` */
+    /* A reference to the state's environment.  It is NULL once the snapshot has been copied to the
+     * temporary file `fd`. */
+    struct state_env *state;
     MDB_txn *txn;
     struct state_store *view;
     int fd;
@@ -71,7 +85,7 @@ enum err outgoing_new(struct state_env *state, struct snapshot_job *job, struct 
     struct verifier verifier;
     MDB_txn *txn;
     if (mdb_txn_begin(state->env, NULL, MDB_RDONLY, &txn) != 0)
-        return ERR_OVERLOADED; /* no free reader slot */
+        return ERR_OVERLOADED; /* All slots in LMDB's reader table are taken. */
     struct outgoing *out = memory_new(sizeof *out);
     *out = (struct outgoing){ state_env_ref(state), txn, state_lmdb_view_new(state),
                               .scan = { .emit = add_mark, .arg = out } };
@@ -81,7 +95,9 @@ enum err outgoing_new(struct state_env *state, struct snapshot_job *job, struct 
     enum err err = state_stream_write(out->view, space, &verifier, &out->scan);
     if (err == OK && (err = verifier_compare(&verifier)) == OK &&
         verifier_load(&verifier, out->view) != OK)
-        err = ERR_IO; /* not ERR_CORRUPT: a restart would find sound pages, and repair nothing */
+        /* ERR_CORRUPT would restart the node for a repair.  But the checksums match, so that start
+         * would find no damage to repair. */
+        err = ERR_IO;
     job->info = verifier.info;
     if (err != OK && !is_cancelled())
         log_error("the state is damaged", "why=\"it %s\"", verifier.fault);
@@ -118,7 +134,8 @@ static enum err keep_block(void *block, struct slice piece, const struct stream_
 {
     (void)first;
     ((struct block *)block)->bytes = piece;
-    return ERR_OUT_OF_RANGE; /* ends the scan */
+    /* One block is all that is needed, so return an error to stop the scan. */
+    return ERR_OUT_OF_RANGE;
 }
 
 static enum err encode_row(void *encoder, const struct stream_row *row)
@@ -126,7 +143,8 @@ static enum err encode_row(void *encoder, const struct stream_row *row)
     return row_encoder_add(encoder, row);
 }
 
-/* NULL: the rows are no longer those of the first scan. */
+/* Encodes the block that `piece` describes, or finds it in the cache.  Returns NULL if its rows
+ * cannot be read, or differ from those of the first scan. */
 static const struct block *encode_block(struct outgoing *out, const struct mark *mark)
 {
     for (size_t i = 0; i < CACHED_BLOCKS; i++)
@@ -181,7 +199,8 @@ enum err outgoing_read(struct outgoing *out, struct snapshot_job *job)
     return job->bytes != NULL ? OK : ERR_IO;
 }
 
-/* The file loses its name at once, so that it cannot outlive the process. */
+/* The temporary file is unlinked right after its creation, so that it disappears with the
+ * process. */
 enum err outgoing_spool(struct outgoing *out, const char *path)
 {
     struct slice part = { 0 };

@@ -1,9 +1,10 @@
 /* snapshot_swap.c - replaces the state by a verified snapshot.  A crash at any point leaves the old
- * state or the new one, and the log says which.
+ * state or the new one, and the log says which one is valid.
  *
- * Before the swap, the log's row `install` ("<index> <term>" of the snapshot) is durable.  While
- * the state's applied index is below that index, the swap must be completed: the same transaction
- * removed entries that the old state would need. */
+ * Before the swap, one transaction of the log stores the `meta` row `install`, with the snapshot's
+ * "<index> <term>".  The same transaction removes entries that the old state would need.  So
+ * whenever a start finds the state's applied index below the index in `install`, it must complete
+ * the swap. */
 #include "snapshot_swap.h"
 
 #include "../crash_point.h"
@@ -32,7 +33,8 @@ const char *set_aside_folder(unsigned slot)
     return names[slot];
 }
 
-/* The last one if all are taken. */
+/* Returns the first unused folder name for a state that is set aside, or the last name if all are
+ * in use. */
 static const char *free_folder(const char *path)
 {
     unsigned slot = 0;
@@ -64,8 +66,10 @@ static void log_set_aside(const char *path)
                       set_aside_folder(slot), path);
 }
 
-/* Moves the replaced state next to its entries.  If there is none, a crash came before the row
- * `install`, and the log still has those entries.  True: it has set a state aside. */
+/* If log entries have been set aside in `set-aside.new`, moves the replaced state there too, and
+ * gives the folder its final name.  Returns true if it has done that.  If no state was replaced,
+ * the process crashed before the installation began.  The node's log then still has those entries,
+ * so the folder is removed. */
 static bool finish_setting_aside(int *code, const char *path)
 {
     static const char state[] = SETTING_ASIDE_DIRECTORY "/" STATE_DIRECTORY;
@@ -89,7 +93,8 @@ int swap_in(const char *path)
 {
     int code = 0;
     if (files_exist(path, STATE_DIRECTORY)) {
-        files_remove_environment(&code, path, OLD_STATE_DIRECTORY); /* left by an earlier swap */
+        /* An earlier installation may have left `state.old` behind. */
+        files_remove_environment(&code, path, OLD_STATE_DIRECTORY);
         files_move(&code, path, STATE_DIRECTORY, OLD_STATE_DIRECTORY);
         files_sync(&code, path, ".");
         crash_point("swap: the old state is aside");
@@ -121,7 +126,7 @@ static bool parse_install(const char *text, raft_index *index)
     return text[size] != '\0' && text_read_number(slice_of(text, size), index);
 }
 
-/* The state's applied index and incarnation, in `<path>/<name>`. */
+/* Reads the applied index and the incarnation from the state in the folder `<path>/<name>`. */
 static enum err read_state(const char *path, const char *name, raft_index *applied,
                            char incarnation[META_TEXT_MAX], char *message)
 {
@@ -137,7 +142,8 @@ static enum err read_state(const char *path, const char *name, raft_index *appli
     return err;
 }
 
-/* Is the incoming snapshot the one that the log waits for, verified and adopted? */
+/* Checks that the incoming snapshot is the one that the log waits for: it has been verified, has
+ * the index `install`, and was received by this data directory, whose id is `incarnation`. */
 static enum err check_incoming(const char *path, raft_index install, const char *incarnation,
                                char *message)
 {
@@ -189,8 +195,8 @@ static enum err read_log(const char *path, raft_index *install, raft_index *base
     return OK;
 }
 
-/* An incoming snapshot that is no newer than the state is useless, but may be large, and may hold
- * deleted values.  An interrupted defragmentation leaves one. */
+/* Removes an incoming snapshot that is not newer than the state, as an interrupted defragmentation
+ * leaves one.  It is useless, may be large, and may still hold values that have been deleted. */
 static void remove_outdated(int *code, const char *path, raft_index applied)
 {
     struct snapshot_progress progress;
@@ -224,7 +230,8 @@ enum err swap_recover(const char *path, bool has_state, const struct identity *i
     remove_outdated(&code, path, applied);
     if (code != 0)
         return storage_fail_code(message, code, "clear an installed snapshot in", path);
-    if (base > applied) /* the entries in between are gone */
+    /* The entries between the state's applied index and the log's first entry are lost. */
+    if (base > applied)
         return storage_fail(message, ERR_CORRUPT,
                             "the log in %.200s begins after entry %" PRIu64 ", but the state "
                             "ends at %" PRIu64 "; " DAMAGE_ADVICE,

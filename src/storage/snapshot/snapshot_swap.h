@@ -6,23 +6,31 @@
 #include <holdfast/storage.h>
 
 #define STATE_DIRECTORY "state"
-#define DISCARDED_FILE "state/discarded" /* was data.mdb; emptied to make space for a snapshot */
+/* A node renames its state's data.mdb to this, if it must give up the state to get disk space for a
+ * snapshot. */
+#define DISCARDED_FILE "state/discarded"
 #define OLD_STATE_DIRECTORY "state.old"
-#define EMPTY_STATE_DIRECTORY "state.empty" /* stands in for a damaged state */
-#define SETTING_ASIDE_DIRECTORY "set-aside.new" /* has its log, and waits for the old state */
-#define CHECK_FILE "CHECK"                  /* requests a check at the next start */
+/* A node runs on this empty state while it fetches a replacement for its damaged state. */
+#define EMPTY_STATE_DIRECTORY "state.empty"
+/* This folder collects the data that is kept when a snapshot replaces it: first the log entries,
+ * and then the old state. */
+#define SETTING_ASIDE_DIRECTORY "set-aside.new"
+#define CHECK_FILE "CHECK" /* If this file exists, the next start verifies the log and the state. */
 #define SPOOL_FILE "snapshot.spool"
 
-/* In the data directory `path`: `state` becomes `state.old`, then the incoming one `state`; both
- * flushed.  The old state is set aside if its entries were.  Resumes an interrupted swap.  0 or
+/* Renames `state` to `state.old` in the data directory `path`, and then the incoming snapshot to
+ * `state`, and flushes the directory after each step.  If the folder `set-aside.new` exists, the
+ * old state is kept there.  Calling this again finishes an interrupted swap.  Returns 0 or an
  * errno. */
 int swap_in(const char *path);
-/* Removes what the swap has left, and the traces of a repair.  The state must be sound. */
+/* Removes the old state that swap_in has left, and the files `state.empty` and CHECK that a repair
+ * leaves.  Call this only if the current state is intact.  Returns 0 or an errno. */
 int swap_clear(const char *path);
 
-/* At startup, under the lock: finishes a swap that was interrupted or that the log's row `install`
- * requests.  Then checks that no entry is missing between state and log.  `has_state`: the
- * directory `state` exists. */
+/* Finishes the installation of a snapshot that was interrupted, or that the log's `meta` row
+ * `install` asks for.  Then checks that no entry is missing between the state and the log.  Call
+ * this at startup, with the directory locked.  `has_state` says whether the folder `state`
+ * exists. */
 MUST_CHECK enum err swap_recover(const char *path, bool has_state, const struct identity *identity,
                                  char *message);
 

@@ -1,4 +1,5 @@
-/* state_stream.c - connects the codec (row_stream.h) with a state store and the verifier. */
+/* state_stream.c - connects the encoder and the decoder of snapshots (row_stream.h) with a state
+ * store and the verifier. */
 #include "state_stream.h"
 
 #include "../format_version.h"
@@ -14,7 +15,8 @@
 _Static_assert((int)ROW_STREAM_TABLES == STATE_TABLES && (int)ROW_STREAM_KEY_MAX == STATE_KEY_MAX,
                "a change of the tables needs a new version of the row stream (formats.h)");
 
-/* These rows describe a node's file, not its data. */
+/* The `meta` rows `format` and `incarnation` describe one node's file and not the data, so
+ * snapshots leave them out. */
 static bool is_local(const struct stream_row *row)
 {
     return row->table == TABLE_META && (slice_equal(row->key, slice_text("format")) ||
@@ -35,7 +37,8 @@ enum err state_stream_scan(struct state_store *store, const struct stream_row *f
             struct slice previous = row.key;
             err = store->ops->step(cursor, false, &row.key, &row.value);
             if (err == OK && slice_compare(previous, row.key) >= 0)
-                err = ERR_CORRUPT; /* a damaged page can lead anywhere */
+                /* The keys do not ascend, so a damaged page has misled the cursor. */
+                err = ERR_CORRUPT;
         }
         store->ops->cursor_close(cursor);
         err = err == ERR_NOT_FOUND ? OK : err;

@@ -1,4 +1,5 @@
-/* state_stream.h - writes a state as a stream of rows, and reads one.  Both verify the rows. */
+/* state_stream.h - encodes a state as a stream of rows, the format of snapshots and backups, and
+ * decodes such a stream.  Both directions verify the rows. */
 #ifndef STORAGE_SNAPSHOT_STATE_STREAM_H
 #define STORAGE_SNAPSHOT_STATE_STREAM_H
 
@@ -7,24 +8,31 @@
 #include <holdfast/storage.h>
 #include <holdfast/verify.h>
 
-/* Visits the rows that belong in a stream, from the table and key of `from` on; NULL: all. */
+/* Calls `fn` for each row of the state that belongs in a snapshot, ordered by table and key.  It
+ * begins at the table and key of `from`, or at the first row if `from` is NULL. */
 MUST_CHECK enum err state_stream_scan(struct state_store *store, const struct stream_row *from,
                                       stream_row_fn *fn, void *arg);
-/* Uses up the encoder, and fills in verifier->info.  The caller runs verifier_compare. */
+/* Encodes the whole state with `encoder`, and frees the encoder's buffers.  `space` is the disk
+ * space that the stream's header announces.  It also passes each row to `verifier` and fills in
+ * verifier->info, but leaves verifier_compare to the caller. */
 MUST_CHECK enum err state_stream_write(struct state_store *store, uint64_t space,
                                        struct verifier *verifier, struct row_encoder *encoder);
 
-/* Feed `decoder`, and release its stream afterwards. */
+/* Decodes and verifies a stream.  After state_stream_read, pass the bytes to row_decoder_feed with
+ * `decoder`.  At the end, free `decoder.stream` with row_stream_fini. */
 struct stream_reader {
     struct row_decoder decoder;
     struct verifier *verifier;
-    stream_row_fn *take; /* gets each valid row; or NULL */
+    /* If not NULL, this function receives each row that has passed the verifier. */
+    stream_row_fn *take;
     void *arg;
 };
 
 void state_stream_read(struct stream_reader *reader, struct verifier *verifier, stream_row_fn *take,
                        void *arg);
-/* `err` is the result of the last feed.  OK: the state is whole.  Otherwise see verifier->fault. */
+/* Finishes the verification of a stream.  `err` is the result of the last row_decoder_feed.
+ * Returns OK if the stream held a complete and intact state.  Otherwise verifier->fault says what
+ * is wrong. */
 MUST_CHECK enum err state_stream_end(struct stream_reader *reader, enum err err);
 
 #endif

@@ -1,5 +1,8 @@
-/* stream_view.c - divides each table into short runs of adjacent rows.  A search bisects the runs,
- * and then scans one.  That takes 16 bytes of memory per run, and no disk space. */
+/* stream_view.c - makes a mapped backup file readable as a state store, without unpacking it.
+ *
+ * The rows in the file are sorted.  This module divides each table into runs of adjacent rows, of
+ * about RUN_BYTES each.  A search bisects the runs, and then scans one of them.  That takes 16
+ * bytes of memory for each run, and no disk space. */
 #include "snapshot_private.h"
 
 #include <holdfast/blob.h>
@@ -23,8 +26,8 @@ struct stream_view {
 struct state_cursor {
     const struct runs *runs;
     size_t next_run;
-    struct slice rest;     /* of the current run */
-    struct stream_row row; /* an empty key: not positioned */
+    struct slice rest;     /* The rows of the current run that come after `row`. */
+    struct stream_row row; /* The current row.  Its key is empty if the cursor is not on a row. */
 };
 
 enum err stream_view_add(void *view, const struct stream_row *row)
@@ -49,14 +52,16 @@ static bool advance(struct state_cursor *cursor)
     return row_stream_next(&cursor->rest, &cursor->row);
 }
 
-/* An empty key that is included stands for the end of the table. */
+/* Moves to the next row, and returns true if its key is below `key`, or equal to `key` with
+ * `inclusive`.  An empty `key` lies after all rows with `inclusive`, and otherwise before them. */
 static bool advance_below(struct state_cursor *cursor, struct slice key, bool inclusive)
 {
     return advance(cursor) &&
            (key.size == 0 ? inclusive : slice_compare(cursor->row.key, key) < (int)inclusive);
 }
 
-/* Moves to the last row below `key`, or before the first row. */
+/* Moves to the last row whose key is below `key`, or equal to `key` with `inclusive`.  If there is
+ * no such row, the cursor stays before the first row. */
 static void move_below(struct state_cursor *cursor, struct slice key, bool inclusive)
 {
     *cursor = (struct state_cursor){ .runs = cursor->runs };

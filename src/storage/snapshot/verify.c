@@ -1,10 +1,10 @@
 /* verify.c - decides whether a state is complete and undamaged, for snapshot installation, restore
  * and doctor.
  *
- * page_check.c reads the file without LMDB and delivers its rows.  Each row is checked by itself,
- * and its checksum is added to a total.  The rows of `meta` record what the totals must be.  Only a
- * file that has passed all that is opened with LMDB, so that the state machine can try to load it.
- */
+ * page_check.c reads the file without LMDB, and delivers its rows.  This file checks each row by
+ * itself, counts the keys, and adds up the checksums.  The state's `meta` table records what those
+ * totals must be.  Only a file that has passed these checks is opened with LMDB, so that the state
+ * machine can try to load it. */
 #include <holdfast/verify.h>
 
 #include "../format_version.h"
@@ -28,14 +28,15 @@ void verifier_init(struct verifier *verifier, const struct state_checks *checks)
     *verifier = (struct verifier){ .checks = checks, .info = { .revision = 1 } };
 }
 
-/* ---- rows */
+/* ---- Checking rows */
 
 static bool is(struct slice key, const char *name)
 {
     return slice_equal(key, slice_text(name));
 }
 
-/* False: the row is malformed. */
+/* Copies a row of the `meta` table into the verifier's field for it, and ignores unknown rows.
+ * Returns false if the row is malformed. */
 static bool read_meta(struct verifier *verifier, struct slice key, struct slice text)
 {
     struct snapshot_info *info = &verifier->info;
@@ -134,11 +135,13 @@ enum err verifier_match(struct verifier *verifier, const struct snapshot_info *a
     return OK;
 }
 
-/* ---- files */
+/* ---- Checking a data file */
 
 struct scan {
     struct verifier *verifier;
-    unsigned table; /* the current database; STATE_DATABASES: an unknown one */
+    /* The index of the database that is being scanned, or STATE_DATABASES if its name is
+     * unknown. */
+    unsigned table;
     unsigned n_tables;
     struct long_keys_check long_keys;
 };
@@ -205,7 +208,9 @@ enum err verify_pages(struct verifier *verifier, int fd)
 enum err verifier_load(struct verifier *verifier, struct state_store *store)
 {
     enum err err = verifier->checks != NULL ? verifier->checks->load(store) : OK;
-    if (err == ERR_CORRUPT) /* the checksums have matched */
+    /* All checksums have matched by now, so the rows were written wrongly and not damaged on the
+     * disk. */
+    if (err == ERR_CORRUPT)
         return FAULT(verifier, err, "cannot be loaded: its rows are malformed or inconsistent");
     return err == OK ? OK : FAULT(verifier, err, "cannot be loaded: %s", err_text(err));
 }
