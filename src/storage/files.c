@@ -50,7 +50,8 @@ int files_open(const char *path, const char *name, int flags)
 bool files_exist(const char *path, const char *name)
 {
     char full[ENV_PATH_MAX];
-    return (errno = files_join(full, path, name)) == 0 && stat(full, &(struct stat){ 0 }) == 0;
+    errno = files_join(full, path, name);
+    return errno == 0 && stat(full, &(struct stat){ 0 }) == 0;
 }
 
 void files_share_with_group(bool shared)
@@ -62,7 +63,8 @@ void files_share_with_group(bool shared)
 
 unsigned files_mode(unsigned owner_mode)
 {
-    return is_shared ? owner_mode | owner_mode >> 3 : owner_mode;
+    unsigned group_mode = owner_mode >> 3;
+    return is_shared ? owner_mode | group_mode : owner_mode;
 }
 
 void files_make_directory(int *code, const char *path, const char *name)
@@ -179,7 +181,8 @@ uint64_t files_own_bytes(const char *file)
     while (ioctl(fd, FS_IOC_FIEMAP, &query) == 0 && query.map.fm_mapped_extents > 0) {
         const struct fiemap_extent *extent = query.map.fm_extents;
         for (; extent < query.map.fm_extents + query.map.fm_mapped_extents; extent++) {
-            shared += extent->fe_flags & FIEMAP_EXTENT_SHARED ? extent->fe_length : 0;
+            if (extent->fe_flags & FIEMAP_EXTENT_SHARED)
+                shared += extent->fe_length;
             query.map.fm_start = extent->fe_logical + extent->fe_length;
         }
     }
@@ -188,6 +191,8 @@ uint64_t files_own_bytes(const char *file)
     return excess(all, shared);
 }
 
+/* Returns true if the disk has at least twice `file_size` free.  Then a replacement for the file
+ * would fit with space to spare, so nothing has to wait for the file's blocks. */
 static bool is_space_ample(int fd, off_t file_size)
 {
     return disk_size_of(fd).free_bytes >= 2 * (uint64_t)file_size;
@@ -220,13 +225,14 @@ void files_close_paced(int fd)
     struct stat file;
     pthread_t thread;
     atomic_fetch_add(&n_freeing, 1);
-    bool is_last = fstat(fd, &file) == 0 && file.st_nlink == 0 && is_only_user(fd);
-    bool is_needed = is_last && !is_space_ample(fd, file.st_size + DISK_RESERVE_BYTES);
+    bool close_frees_file = fstat(fd, &file) == 0 && file.st_nlink == 0 && is_only_user(fd);
+    bool needs_space_now =
+        close_frees_file && !is_space_ample(fd, file.st_size + DISK_RESERVE_BYTES);
     /* The disk needs the space now, so truncate the file and sync.  After a plain close, XFS would
      * free the blocks only later, and btrfs would report them as free later still. */
-    if (is_needed && ftruncate(fd, 0) == 0)
+    if (needs_space_now && ftruncate(fd, 0) == 0)
         syncfs(fd);
-    if (is_last && !is_needed && file.st_size >= LARGE_FILE_BYTES &&
+    if (close_frees_file && !needs_space_now && file.st_size >= LARGE_FILE_BYTES &&
         thread_start(&thread, "file-remover", free_in_steps, (void *)(intptr_t)fd)) {
         pthread_detach(thread);
         return;
@@ -262,7 +268,8 @@ int files_write(int fd, const void *data, size_t size, uint64_t offset)
 int files_write_paced(int fd, const void *data, size_t size, uint64_t offset)
 {
     int code = files_write(fd, data, size, offset);
-    if (code != 0 || offset / WRITE_STEP_BYTES == (offset + size) / WRITE_STEP_BYTES)
+    bool completes_step = offset / WRITE_STEP_BYTES != (offset + size) / WRITE_STEP_BYTES;
+    if (code != 0 || !completes_step)
         return code;
     return paced_flush_start(fd);
 }

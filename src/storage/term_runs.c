@@ -5,11 +5,12 @@
 #include <holdfast/blob.h>
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 static void push(struct log_boot *out, raft_index first, raft_term term)
 {
     /* The array doubles whenever its length reaches a power of two. */
-    if ((out->n_runs & (out->n_runs - 1)) == 0)
+    if (powerof2(out->n_runs))
         out->runs = memory_grow(out->runs, 2 * (size_t)out->n_runs + 1, sizeof *out->runs);
     out->runs[out->n_runs++] = (struct raft_run){ first, term };
 }

@@ -11,7 +11,10 @@
 #include <stddef.h>
 #include <stdlib.h>
 
-enum { RETRY_US = 50 * 1000, IDLE_US = 200 * 1000 };
+enum {
+    RETRY_US = 50 * 1000, /* A job that lacks disk space is tried again after this time. */
+    IDLE_US = 200 * 1000, /* A thread without jobs calls its `idle` function at this interval. */
+};
 
 struct writer {
     writer_work_fn *work;

@@ -175,6 +175,7 @@ static enum err recover(struct data_directory *dir, struct identity *identity, b
         return err;
     if (has_state && startup_check_state(dir->path, check, dir->damage)) {
         char file[ENV_PATH_MAX];
+        /* If this node has discarded its state for a snapshot, free that file's blocks now. */
         dir->discarded = files_join(file, dir->path, DISCARDED_FILE) == 0 &&
                          (truncate(file, 0) == 0 || access(file, F_OK) == 0);
         return create_empty_state(dir->path, identity, message);

@@ -108,7 +108,8 @@ static bool walk(int at, const char *name, unsigned depth, visit_fn *visit, cons
     bool ok = true;
     for (const struct dirent *entry; ok && (entry = readdir(dir)) != NULL;) {
         struct stat file;
-        if (depth == 1 ? !directory_uses_name(entry->d_name) : entry->d_name[0] == '.')
+        bool is_ours = depth == 1 ? directory_uses_name(entry->d_name) : entry->d_name[0] != '.';
+        if (!is_ours)
             continue;
         int fd = openat(folder, entry->d_name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
         if (fd < 0)
@@ -154,8 +155,11 @@ struct path_owners {
 
 static bool is_taken(const struct stat *part, const struct stat *parent)
 {
-    return (parent->st_mode & S_IWOTH) != 0 && !has_trusted_owner(-1, part, parent) &&
-           (geteuid() == 0 || !S_ISDIR(part->st_mode) || !our_group_may_write(part));
+    bool anyone_could_create = (parent->st_mode & S_IWOTH) != 0;
+    if (!anyone_could_create || has_trusted_owner(-1, part, parent))
+        return false;
+    bool is_shared_with_us = geteuid() != 0 && S_ISDIR(part->st_mode) && our_group_may_write(part);
+    return !is_shared_with_us;
 }
 
 static struct path_owners find_owners(const char *path)

@@ -272,7 +272,9 @@ static enum err examine(struct plan *plan, bool has_incoming, char *message)
     if (err == OK && (!has_fault(found->log_fault) || plan->has_damaged_meta))
         err = read_entries(plan, message);
     bool is_sound = !has_fault(found->log_fault) && !has_fault(found->state_fault);
-    found->done = is_sound && !found->diverged && found->identity.raft_addr[0] == '\0' &&
+    /* A recovery leaves the raft address empty, until the node starts. */
+    bool is_freshly_recovered = found->identity.raft_addr[0] == '\0';
+    found->done = is_sound && !found->diverged && is_freshly_recovered &&
                   strcmp(found->identity.name, plan->request->name) == 0 &&
                   plan->request->min_revision == 0;
     if (err != OK || is_sound || found->last > 0)
@@ -433,7 +435,9 @@ static int keep_log(const struct plan *plan)
     files_join(file, plan->path, LOG_FILE);
     snprintf(kept, sizeof kept, "%s/log/damaged-%016" PRIx64 ".mdb", plan->path,
              plan->identity.cluster);
-    return link(file, kept) == 0 || rename(file, kept) == 0 || errno == ENOENT ? 0 : errno;
+    if (link(file, kept) == 0 || rename(file, kept) == 0)
+        return 0;
+    return errno == ENOENT ? 0 : errno;
 }
 
 static enum err replace_log(const struct plan *plan, char *message)

@@ -93,7 +93,8 @@ struct row_scan {
 static void on_database(void *arg, struct slice name)
 {
     struct row_scan *scan = arg;
-    scan->done |= scan->in_meta;
+    if (scan->in_meta)
+        scan->done = true;
     scan->in_meta = slice_equal(name, slice_text("meta"));
 }
 
@@ -134,9 +135,11 @@ struct versions {
 static bool note_version(void *arg, struct slice key, struct slice text)
 {
     struct versions *versions = arg;
-    char *copy = slice_equal(key, slice_text("format"))               ? versions->format
-                 : slice_equal(key, slice_text(META_CLUSTER_VERSION)) ? versions->cluster
-                                                                      : NULL;
+    char *copy = NULL;
+    if (slice_equal(key, slice_text("format")))
+        copy = versions->format;
+    else if (slice_equal(key, slice_text(META_CLUSTER_VERSION)))
+        copy = versions->cluster;
     if (copy != NULL)
         snprintf(copy, META_TEXT_MAX, "%.*s", (int)text.size, (const char *)text.data);
     return true;

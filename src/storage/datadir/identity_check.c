@@ -136,7 +136,8 @@ enum err identity_check_log(const char *path, struct identity *identity, char *m
 
 enum err identity_check_state(const char *path, const struct identity *identity, char *message)
 {
-    struct meta_put state[] = {
+    enum { FORMAT_ROW, INCARNATION_ROW, CLUSTER_ROW, VERSION_ROW, N_ROWS };
+    struct meta_put state[N_ROWS] = {
         { "format", "" }, { "incarnation", "" }, { "cluster", "" }, { META_CLUSTER_VERSION, "" }
     };
     struct meta_put cluster;
@@ -145,14 +146,15 @@ enum err identity_check_state(const char *path, const struct identity *identity,
     meta_of_cluster(identity->cluster, &cluster);
     /* A recovery deletes the state's row `cluster`.  So default to the log's cluster id, which lets
      * an absent row pass. */
-    state[2] = cluster;
-    enum err err = meta_read(path, "state", state, 4, message);
-    if (err == OK && state[0].text[0] == '\0')
+    state[CLUSTER_ROW] = cluster;
+    enum err err = meta_read(path, "state", state, N_ROWS, message);
+    if (err == OK && state[FORMAT_ROW].text[0] == '\0')
         err = meta_fail_foreign(path, message);
     if (err == OK)
-        err = format_check(path, STATE_FORMAT, state[0].text, state[3].text, message);
-    if (err == OK &&
-        (strcmp(state[1].text, incarnation) != 0 || strcmp(state[2].text, cluster.text) != 0))
+        err = format_check(path, STATE_FORMAT, state[FORMAT_ROW].text, state[VERSION_ROW].text,
+                           message);
+    if (err == OK && (strcmp(state[INCARNATION_ROW].text, incarnation) != 0 ||
+                      strcmp(state[CLUSTER_ROW].text, cluster.text) != 0))
         err = storage_fail(
             message, ERR_CORRUPT,
             "%.200s/state belongs to a different log than %.200s/log; " DAMAGE_ADVICE, path, path);

@@ -42,7 +42,8 @@ static void copy_entries(void *arg, struct lmdb_txn *txn, MDB_dbi entries, MDB_d
             log_row_take(&row);
         while (row.first <= row.last) {
             struct log_entry entry = { .record = log_row_take(&row) };
-            const struct log_job job = { .first = ++copy->last.index, .n = 1, .entries = &entry };
+            copy->last.index++;
+            const struct log_job job = { .first = copy->last.index, .n = 1, .entries = &entry };
             struct record record;
             log_rows_append(txn, entries, &copy->n_rows, &job, false);
             if (record_decode(job.first, entry.record, &record) == OK)

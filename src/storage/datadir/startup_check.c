@@ -124,8 +124,12 @@ bool startup_check_state(const char *path, enum startup_check check, char *damag
     if (check == CHECK_NONE)
         return false;
     int fd = files_open(path, STATE_FILE, O_RDONLY);
+    if (fd < 0 && errno == ENOENT) {
+        storage_fail(damage, ERR_CORRUPT, "has lost its data.mdb");
+        return true;
+    }
     if (fd < 0)
-        return errno == ENOENT && storage_fail(damage, ERR_CORRUPT, "has lost its data.mdb") != OK;
+        return false;
     verifier_init(&verifier, NULL);
     bool damaged = verify_pages(&verifier, fd) != OK && !verifier.unsupported;
     close(fd);

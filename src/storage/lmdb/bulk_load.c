@@ -18,6 +18,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+/* A transaction holds at most 2 MiB of rows, and at most an eighth of the whole file. */
 enum { STEP_BYTES_MAX = 2 * 1024 * 1024, STEPS_MIN = 8 };
 
 void bulk_load_open(struct bulk_load *load, const char *path, const char *name, uint64_t map_bytes,
@@ -27,11 +28,14 @@ void bulk_load_open(struct bulk_load *load, const char *path, const char *name, 
     char file[ENV_PATH_MAX];
     *load = (struct bulk_load){ .step_bytes = MIN(STEP_BYTES_MAX, space / STEPS_MIN) };
     int code = files_join(file, path, name);
-    if (code == 0 && (code = lmdb_open_with(file, flags, map_bytes, &load->env)) == 0)
+    if (code == 0)
+        code = lmdb_open_with(file, flags, map_bytes, &load->env);
+    if (code == 0)
         code = mdb_env_get_fd(load->env, &load->fd);
     if (code == 0)
         code = allocation_prepare(load->fd, space);
-    if ((load->txn.code = code) == 0)
+    load->txn.code = code;
+    if (code == 0)
         lmdb_txn_begin(&load->txn, load->env);
 }
 

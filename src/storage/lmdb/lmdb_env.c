@@ -31,20 +31,26 @@ static const uint64_t map_unlimited = (uint64_t)LMDB_MAP_MIB << 20;
 static const uint64_t map_min = (uint64_t)64 << 20;
 
 /* A node maps three files: its log, its state, and a file that is about to replace one of them.
- * Under `ulimit -v`, each map gets a fifth of the address space by default.  The rest is for the
- * heap, stacks and libraries. */
+ * Under `ulimit -v`, each map gets one of five equal shares of the address space by default.  The
+ * other two shares are for the heap, stacks and libraries. */
+enum { MAPS = 3, ADDRESS_SPACE_SHARES = 5 };
+
 uint64_t lmdb_map_default(void)
 {
-    return MIN(map_unlimited, memory_address_space() / 5 >> 20 << 20);
+    uint64_t share = memory_address_space() / ADDRESS_SPACE_SHARES;
+    uint64_t whole_mib = share >> 20 << 20;
+    return MIN(map_unlimited, whole_mib);
 }
 
 enum err storage_check_maps(const struct storage_options *options, char *message)
 {
     uint64_t log = options->log_map_bytes > 0 ? options->log_map_bytes : lmdb_map_default();
     uint64_t state = options->state_map_bytes > 0 ? options->state_map_bytes : lmdb_map_default();
-    uint64_t smaller = MAX(MIN(log, state), map_min), larger = MAX(MAX(log, state), map_min);
-    uint64_t needed = (smaller + 2 * larger) / 3 * 5;
-    bool smaller_maps_fit = 5 * map_min <= memory_address_space();
+    uint64_t smaller = MAX(MIN(log, state), map_min);
+    uint64_t larger = MAX(MAX(log, state), map_min);
+    uint64_t all_maps = smaller + 2 * larger; /* The third map may replace the larger file. */
+    uint64_t needed = all_maps / MAPS * ADDRESS_SPACE_SHARES;
+    bool smaller_maps_fit = ADDRESS_SPACE_SHARES * map_min <= memory_address_space();
     if (needed > memory_address_space())
         return storage_fail(message, ERR_IO,
                             "the address space is limited to %" PRIu64 " KiB, too little for the "

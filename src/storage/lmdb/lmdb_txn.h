@@ -33,7 +33,7 @@ struct lmdb_txn {
     /* parts.c, which cuts large values into parts, keeps its state for one transaction here. */
     struct {
         /* The id of the large value that this transaction last deleted from the history, or 0. */
-        uint64_t swept;
+        uint64_t last_deleted;
         /* The bytes in use in the last leaf page of the database `parts`, or 0 if that is not
          * known. */
         size_t leaf_used;

@@ -530,7 +530,9 @@ static enum err get_number(struct log_lmdb *log, const char *key, uint64_t *numb
 {
     char text[META_TEXT_MAX];
     enum err err = meta_get_row(log->txn, log->meta, key, text);
-    return err != OK || text_read_number(slice_text(text), number) ? err : ERR_CORRUPT;
+    if (err != OK)
+        return err;
+    return text_read_number(slice_text(text), number) ? OK : ERR_CORRUPT;
 }
 
 static enum err get_base(struct log_lmdb *log, raft_index *base, raft_term *base_term)

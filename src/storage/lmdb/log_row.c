@@ -60,9 +60,13 @@ static bool decode(raft_index last, uint32_t parts, struct slice value, struct l
     uint64_t count = little_endian_get(bytes + FIELD_SIZE, FIELD_SIZE);
     if (count == 0 || count > last || last == UINT64_MAX)
         return false;
-    *out =
-        (struct log_row){ (uint32_t)little_endian_get(bytes, FIELD_SIZE), parts, last - count + 1,
-                          last, slice_of(bytes + HEADER_SIZE, value.size - HEADER_SIZE) };
+    *out = (struct log_row){
+        .number = (uint32_t)little_endian_get(bytes, FIELD_SIZE),
+        .parts = parts,
+        .first = last - count + 1,
+        .last = last,
+        .records = slice_of(bytes + HEADER_SIZE, value.size - HEADER_SIZE),
+    };
     struct log_row rest = *out;
     while (rest.first <= last && holds_a_record(rest.records))
         log_row_take(&rest);
@@ -90,7 +94,9 @@ enum err log_joiner_add(struct log_joiner *joiner, struct slice key, struct slic
         if ((parts - 1) * value.size > HEADER_SIZE + FIELD_SIZE + RECORD_SIZE_MAX)
             return ERR_CORRUPT;
         row = memory_new(sizeof *row + parts * value.size);
-        *row = (struct joined_row){ joiner->rows, last, parts, 0, parts * value.size };
+        *row = (struct joined_row){
+            .older = joiner->rows, .last = last, .parts = parts, .capacity = parts * value.size
+        };
         joiner->rows = row;
     } else if (parts != expected || last != row->last || value.size > row->capacity - row->size) {
         return ERR_CORRUPT;
@@ -205,10 +211,15 @@ void log_rows_append(struct lmdb_txn *txn, MDB_dbi dbi, uint32_t *number, const 
                      bool single_pages)
 {
     const struct log_entry *entries = job->entries;
-    for (uint32_t i = 0, end = 0; i < job->n && txn->code == 0;) {
-        size_t size = HEADER_SIZE + FIELD_SIZE + entries[end++].record.size;
-        while (end < job->n && size + FIELD_SIZE + entries[end].record.size <= LOG_ROW_SIZE_MAX)
-            size += FIELD_SIZE + entries[end++].record.size;
+    uint32_t i = 0;
+    while (i < job->n && txn->code == 0) {
+        /* The row takes entries[i], and as many of the following entries as fit. */
+        size_t size = HEADER_SIZE + FIELD_SIZE + entries[i].record.size;
+        uint32_t end = i + 1;
+        while (end < job->n && size + FIELD_SIZE + entries[end].record.size <= LOG_ROW_SIZE_MAX) {
+            size += FIELD_SIZE + entries[end].record.size;
+            end++;
+        }
         struct row_writer writer = { txn, dbi, job->first + end - 1, .unreserved = size,
                                      .part_size = single_pages ? single_page_size(txn) : size };
         uint32_t parts = parts_left(&writer);
@@ -272,7 +283,9 @@ static uint32_t cut(struct lmdb_txn *txn, MDB_dbi dbi, struct log_row row, raft_
     struct blob *kept = blob_copy(row.records);
     struct row_writer writer = { txn, dbi, last, .unreserved = HEADER_SIZE + row.records.size,
                                  .part_size = single_page_size(txn) };
-    uint32_t next = row.number + (last == row.last ? row.parts : parts_left(&writer));
+    /* The numbers must stay consecutive with the row's neighbour on the side that is kept. */
+    bool keeps_end = last == row.last;
+    uint32_t next = row.number + (keeps_end ? row.parts : parts_left(&writer));
     delete_rows(txn, dbi, row.last, row.last);
     put_field(&writer, next - parts_left(&writer));
     put_field(&writer, last - first + 1);

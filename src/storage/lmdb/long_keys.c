@@ -61,13 +61,14 @@ static void derive_id(struct slice parent, const void *segment, unsigned char id
 static struct slice row_key(const void *id, struct slice key, size_t depth,
                             unsigned char out[ROW_KEY_MAX])
 {
-    size_t at = depth > 0 ? ID_SIZE : 0, rest = key.size - depth * KEY_SEGMENT_SIZE;
+    size_t id_size = depth > 0 ? ID_SIZE : 0;
+    size_t rest = key.size - depth * KEY_SEGMENT_SIZE;
     size_t size = rest < LINK_SIZE ? rest : LINK_SIZE;
-    slice_copy(out, slice_of(id, at));
-    memcpy(out + at, (const char *)key.data + depth * KEY_SEGMENT_SIZE, size);
+    slice_copy(out, slice_of(id, id_size));
+    memcpy(out + id_size, (const char *)key.data + depth * KEY_SEGMENT_SIZE, size);
     if (size == LINK_SIZE)
-        out[at + KEY_SEGMENT_SIZE] = LINK_MARKER;
-    return slice_of(out, at + size);
+        out[id_size + KEY_SEGMENT_SIZE] = LINK_MARKER;
+    return slice_of(out, id_size + size);
 }
 
 /* The ids that are needed to find the LMDB row of each segment of one long key. */
@@ -102,7 +103,8 @@ static bool decode_leaf(struct slice leaf, struct table_row *out)
     const unsigned char *bytes = leaf.data;
     if (leaf.size < LEAF_HEADER_SIZE || bytes[0] >= STATE_TABLES)
         return false;
-    size_t size = little_endian_get(bytes + 1, 2), rest = leaf.size - LEAF_HEADER_SIZE;
+    size_t size = little_endian_get(bytes + 1, 2);
+    size_t rest = leaf.size - LEAF_HEADER_SIZE;
     if (size == 0 || size > STATE_KEY_MAX || size > rest)
         return false;
     out->table = (enum state_table)bytes[0];
@@ -227,6 +229,8 @@ static void put_row(struct lmdb_txn *txn, const MDB_dbi *dbis, MDB_dbi dbi, stru
     unsigned char *out = lmdb_txn_insert(txn, dbi, row, size, is_last, &old);
     if (txn->code != 0)
         return;
+    /* If the key exists, build the value in a buffer: the old value is still needed, to delete its
+     * parts. */
     if (out == NULL)
         out = replacement;
     if (is_whole && header > 0) {
@@ -385,6 +389,12 @@ static void move_to(struct table_cursor *cursor, struct position *at, struct sli
         move(cursor, at, MDB_PREV);
 }
 
+/* Returns true if a move has left the rows that continue the current segment of a long key. */
+static bool has_left_level(const struct table_cursor *cursor, const struct position *at)
+{
+    return at->code == MDB_NOTFOUND || (at->code == 0 && !is_child(at->key, parent_id(cursor)));
+}
+
 /* `at` is on a link, the row that leads to all long keys that continue one segment.  This function
  * goes down one level, to those keys.  The caller must then move to one of them. */
 static int enter_link(struct table_cursor *cursor, const struct position *at)
@@ -393,7 +403,8 @@ static int enter_link(struct table_cursor *cursor, const struct position *at)
         cursor->dbis[DATABASE_LONG_KEYS] == 0)
         return MDB_CORRUPTED;
     cursor->links[cursor->depth].key = at->key;
-    cursor->links[cursor->depth++].id = at->value.mv_data;
+    cursor->links[cursor->depth].id = at->value.mv_data;
+    cursor->depth++;
     if (cursor->long_keys != NULL)
         return 0;
     return mdb_cursor_open(mdb_cursor_txn(cursor->table), cursor->dbis[DATABASE_LONG_KEYS],
@@ -411,7 +422,7 @@ static void descend(struct table_cursor *cursor, struct position *at, bool backw
     memcpy(bound, parent_id(cursor), ID_SIZE);
     memset(bound + ID_SIZE, 0xff, LINK_SIZE);
     move_to(cursor, at, slice_of(bound, backward ? ROW_KEY_MAX : ID_SIZE), backward);
-    if (at->code == MDB_NOTFOUND || (at->code == 0 && !is_child(at->key, parent_id(cursor))))
+    if (has_left_level(cursor, at))
         at->code = MDB_CORRUPTED;
 }
 
@@ -419,7 +430,8 @@ static void descend(struct table_cursor *cursor, struct position *at, bool backw
  * to the row after that segment's link row, or with `backward` to the row before it. */
 static void ascend(struct table_cursor *cursor, struct position *at, bool backward)
 {
-    at->key = cursor->links[--cursor->depth].key;
+    cursor->depth--;
+    at->key = cursor->links[cursor->depth].key;
     at->code = 0;
     /* All deeper levels share one LMDB cursor, which must return to the link row.  Level 0 has its
      * own cursor, which has stayed there. */
@@ -438,9 +450,10 @@ static bool is_at(const struct table_cursor *cursor, const struct table_row *row
     for (size_t depth = 0; depth <= cursor->depth; depth++) {
         bool is_link = depth < cursor->depth;
         struct slice key = is_link ? slice_of_val(cursor->links[depth].key) : cursor->key;
-        if (memcmp((const char *)key.data + (depth > 0 ? ID_SIZE : 0),
-                   (const char *)row->key.data + depth * KEY_SEGMENT_SIZE,
-                   is_link ? KEY_SEGMENT_SIZE : key.size - ID_SIZE) != 0)
+        const char *followed = (const char *)key.data + (depth > 0 ? ID_SIZE : 0);
+        const char *in_row = (const char *)row->key.data + depth * KEY_SEGMENT_SIZE;
+        size_t size = is_link ? KEY_SEGMENT_SIZE : key.size - ID_SIZE;
+        if (memcmp(followed, in_row, size) != 0)
             return false;
     }
     return true;
@@ -452,8 +465,10 @@ static int open_leaf(struct table_cursor *cursor)
 {
     struct table_row row;
     bool is_in_parts = parts_is_id(cursor->stored);
-    if (!(is_in_parts ? join(cursor, cursor->stored, &row) : decode_leaf(cursor->stored, &row)) ||
-        row.key.size != cursor->depth * KEY_SEGMENT_SIZE + cursor->key.size - ID_SIZE)
+    bool is_decoded =
+        is_in_parts ? join(cursor, cursor->stored, &row) : decode_leaf(cursor->stored, &row);
+    size_t last_segment_size = cursor->key.size - ID_SIZE;
+    if (!is_decoded || row.key.size != cursor->depth * KEY_SEGMENT_SIZE + last_segment_size)
         return MDB_CORRUPTED;
     if (is_in_parts && !is_at(cursor, &row))
         return MDB_CORRUPTED;
@@ -466,8 +481,7 @@ static int open_leaf(struct table_cursor *cursor)
  * long key that has no more rows, and follows link rows down to the next level. */
 static int settle(struct table_cursor *cursor, struct position *at, bool backward)
 {
-    while (cursor->depth > 0 &&
-           (at->code == MDB_NOTFOUND || (at->code == 0 && !is_child(at->key, parent_id(cursor)))))
+    while (cursor->depth > 0 && has_left_level(cursor, at))
         ascend(cursor, at, backward);
     while (at->code == 0 && at->key.mv_size >= (cursor->depth == 0 ? LINK_SIZE : ROW_KEY_MAX))
         descend(cursor, at, backward);
@@ -509,15 +523,15 @@ int table_cursor_step(struct table_cursor *cursor, bool backward)
     return 0;
 }
 
-int table_cursor_leap(struct table_cursor *cursor, struct slice bound, uint64_t *steps)
+int table_cursor_skip_page(struct table_cursor *cursor, struct slice bound, uint64_t *steps)
 {
     struct slice last = { 0 };
     MDB_txn *txn = mdb_cursor_txn(cursor->table);
     uint32_t n =
         cursor->depth == 0 ? page_count_rest(txn, cursor->key.data, KEY_SEGMENT_SIZE, &last) : 0;
-    bool leaps = n > 0 && n <= *steps && (bound.size == 0 || slice_compare(last, bound) < 0);
-    *steps = leaps ? n : 0;
-    if (!leaps)
+    bool skips = n > 0 && n <= *steps && (bound.size == 0 || slice_compare(last, bound) < 0);
+    *steps = skips ? n : 0;
+    if (!skips)
         return 0;
     int code = table_cursor_seek(cursor, last, false);
     return code == 0 && cursor->key.data == last.data ? 0 : MDB_CORRUPTED;
@@ -535,8 +549,8 @@ static void check_link(struct long_keys_check *check, struct slice parent,
 {
     unsigned char id[ID_SIZE];
     derive_id(parent, link, id);
-    check->malformed |=
-        link[KEY_SEGMENT_SIZE] != LINK_MARKER || !slice_equal(value, slice_of(id, ID_SIZE));
+    if (link[KEY_SEGMENT_SIZE] != LINK_MARKER || !slice_equal(value, slice_of(id, ID_SIZE)))
+        check->malformed = true;
     check->balance += little_endian_get(id, 8);
 }
 
@@ -549,7 +563,8 @@ static bool check_leaf(struct long_keys_check *check, struct slice key, struct s
         return false;
     }
     path_init(&path, out->table, out->key);
-    check->malformed |= !slice_equal(path_row(&path, path.leaf), key);
+    if (!slice_equal(path_row(&path, path.leaf), key))
+        check->malformed = true;
     return true;
 }
 
@@ -564,9 +579,9 @@ static bool check_record(struct long_keys_check *check, struct table_row *out)
         return false;
     }
     path_init(&path, out->table, out->key);
-    check->balance -=
-        row_checksum(path.leaf > 0 ? DATABASE_LONG_KEYS : (unsigned)out->table,
-                     path_row(&path, path.leaf), slice_of(check->parts.id, PARTS_ID_SIZE));
+    unsigned database = path.leaf > 0 ? DATABASE_LONG_KEYS : (unsigned)out->table;
+    struct slice id = slice_of(check->parts.id, PARTS_ID_SIZE);
+    check->balance -= row_checksum(database, path_row(&path, path.leaf), id);
     return true;
 }
 

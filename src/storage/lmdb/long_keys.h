@@ -89,7 +89,7 @@ void table_cursor_join(struct table_cursor *cursor);
  * last row if that is at most *steps rows ahead, its key is below `bound` (unless `bound` is
  * empty), and no long key lies on the way.  Sets *steps to the number of rows skipped, which may be
  * 0. */
-int table_cursor_leap(struct table_cursor *cursor, struct slice bound, uint64_t *steps);
+int table_cursor_skip_page(struct table_cursor *cursor, struct slice bound, uint64_t *steps);
 
 /* ---- Verifying the rows of a file that cannot be trusted */
 

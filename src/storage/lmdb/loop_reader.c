@@ -58,7 +58,8 @@ void loop_reader_detach(MDB_env *env)
 MDB_txn *loop_reader_begin(MDB_env *env)
 {
     struct loop_reader *reader = mdb_env_get_userctx(env);
-    if (reader->depth++ == 0) {
+    reader->depth++;
+    if (reader->depth == 1) {
         pthread_mutex_lock(&reader->mutex);
         reader->borrowed = reader->latest;
         pthread_mutex_unlock(&reader->mutex);
@@ -70,7 +71,8 @@ void loop_reader_end(MDB_env *env)
 {
     struct loop_reader *reader = mdb_env_get_userctx(env);
     ASSERT(reader->depth > 0);
-    if (--reader->depth == 0) {
+    reader->depth--;
+    if (reader->depth == 0) {
         pthread_mutex_lock(&reader->mutex);
         reader->borrowed = NULL;
         pthread_mutex_unlock(&reader->mutex);

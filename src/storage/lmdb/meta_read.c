@@ -73,9 +73,10 @@ static bool scan_rows(MDB_txn *txn, MDB_dbi meta, bool has_parts, struct meta_sc
     int code;
     if (mdb_stat(txn, meta, &stat) != 0 || mdb_cursor_open(txn, meta, &cursor) != 0)
         return false;
-    for (; (code = mdb_cursor_get(cursor, &key, &value, MDB_NEXT)) == 0; before = key) {
+    while ((code = mdb_cursor_get(cursor, &key, &value, MDB_NEXT)) == 0) {
         if (slice_compare(slice_of_val(before), slice_of_val(key)) >= 0)
             break;
+        before = key;
         scan->rows++;
         if (value_load(TABLE_META, slice_of_val(key), slice_of_val(value), &text) == OK)
             scan->sound++;
@@ -109,6 +110,15 @@ enum err meta_verify(MDB_txn *txn, MDB_dbi meta, const char *format, char *messa
     return OK;
 }
 
+static enum err verify_with_advice(MDB_txn *txn, MDB_dbi meta, const char *name, char *message)
+{
+    const char *format = strcmp(name, "log") == 0 ? LOG_FORMAT : STATE_FORMAT;
+    enum err err = meta_verify(txn, meta, format, message);
+    if (err != OK)
+        text_append(message, STORAGE_MESSAGE_MAX, "; ", DAMAGE_ADVICE);
+    return err;
+}
+
 enum err meta_read(const char *path, const char *name, struct meta_put *rows, size_t n,
                    char *message)
 {
@@ -134,9 +144,8 @@ enum err meta_read(const char *path, const char *name, struct meta_put *rows, si
         err = meta_fail_foreign(full, message);
     else if (code != 0)
         err = storage_fail_code(message, code, "read", full);
-    else if ((err = meta_verify(txn, meta, strcmp(name, "log") == 0 ? LOG_FORMAT : STATE_FORMAT,
-                                message)) != OK)
-        text_append(message, STORAGE_MESSAGE_MAX, "; ", DAMAGE_ADVICE);
+    else
+        err = verify_with_advice(txn, meta, name, message);
     for (size_t i = 0; err == OK && i < n; i++) {
         enum err ignored = meta_get_row(txn, meta, rows[i].key, rows[i].text);
         /* The row is absent, or the file has another format.  The row keeps the caller's default

@@ -11,6 +11,7 @@
 
 #include <sys/resource.h>
 
+/* No disk reads a page faster than this, so a shorter gap is not worth a system call. */
 enum { GAP_US_MIN = 50 };
 
 /* The log store and the state store share this state, because the kernel counts disk reads for the
@@ -35,9 +36,12 @@ uint64_t page_waits_note(const void *row)
     uint64_t before_us = last.at_us;
     last.page = (uintptr_t)row / PAGE_BYTES;
     last.at_us = clock_monotonic_us();
-    if (last.at_us - before_us < GAP_US_MIN || getrusage(RUSAGE_THREAD, &usage) != 0 ||
-        usage.ru_majflt + usage.ru_inblock == last.reads)
+    uint64_t gap_us = last.at_us - before_us;
+    if (gap_us < GAP_US_MIN || getrusage(RUSAGE_THREAD, &usage) != 0)
         return 0;
-    last.reads = usage.ru_majflt + usage.ru_inblock;
-    return last.at_us - before_us;
+    long reads = usage.ru_majflt + usage.ru_inblock;
+    if (reads == last.reads)
+        return 0;
+    last.reads = reads;
+    return gap_us;
 }

@@ -31,7 +31,8 @@ static void read_pages(void *arg, struct job_list *jobs, struct job_list *done)
     struct request *request;
     struct job_link *link;
     (void)arg;
-    for (int n = 0; n < BATCH_MAX && (request = job_list_pop(jobs)) != NULL; n++) {
+    for (int n = 0; n < BATCH_MAX && !STAILQ_EMPTY(jobs); n++) {
+        request = job_list_pop(jobs);
         posix_fadvise(request->fd, request->offset, 1, POSIX_FADV_WILLNEED);
         STAILQ_INSERT_TAIL(done, &request->link, next);
     }
@@ -51,12 +52,13 @@ static void read_pages(void *arg, struct job_list *jobs, struct job_list *done)
 static bool request_page(struct prefetcher *prefetcher, struct state_env *env, uint64_t offset)
 {
     struct state_store *store = prefetcher->store;
-    int fd = -1;
-    mdb_env_get_fd(env->env, &fd);
+    if (offset == 0)
+        return false;
+    int fd = lmdb_fd(env->env);
     if (store == NULL)
-        return offset != 0 && posix_fadvise(fd, (off_t)offset, 1, POSIX_FADV_WILLNEED) == 0;
-    if (offset == 0 || store->pages_requested - store->pages_fetched >= REQUESTS_MAX)
-        return offset != 0;
+        return posix_fadvise(fd, (off_t)offset, 1, POSIX_FADV_WILLNEED) == 0;
+    if (store->pages_requested - store->pages_fetched >= REQUESTS_MAX)
+        return true;
     if (prefetcher->thread == NULL)
         prefetcher->thread = writer_new("prefetcher", read_pages, NULL, NULL, &prefetcher->wake);
     if (prefetcher->thread == NULL)
@@ -110,8 +112,10 @@ static void collect(struct prefetcher *prefetcher, void take(struct writer *, st
     struct job_list done = STAILQ_HEAD_INITIALIZER(done);
     if (prefetcher->thread != NULL)
         take(prefetcher->thread, &done);
-    for (struct request *request; (request = job_list_pop(&done)) != NULL; free(request))
+    while (!STAILQ_EMPTY(&done)) {
+        free(job_list_pop(&done));
         prefetcher->store->pages_fetched++;
+    }
 }
 
 void prefetch_drain(struct prefetcher *prefetcher)

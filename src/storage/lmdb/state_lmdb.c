@@ -147,8 +147,8 @@ static uint64_t build_flush(void *arg, struct lmdb_txn *txn, enum attempt attemp
         return 0;
     flush->used = lmdb_txn_used_bytes(txn, env->dbis, STATE_DATABASES);
     const MDB_dbi appended[] = { env->dbis[TABLE_REVISIONS], env->dbis[DATABASE_PARTS] };
-    flush->revisions_bytes =
-        lmdb_txn_used_bytes(txn, appended, 2) - lmdb_txn_used_bytes(txn, NULL, 0);
+    uint64_t lmdb_own_bytes = lmdb_txn_used_bytes(txn, NULL, 0);
+    flush->revisions_bytes = lmdb_txn_used_bytes(txn, appended, 2) - lmdb_own_bytes;
     /* Estimate how much this commit writes: each written page either adds to the pages in use, or
      * replaces a freed page. */
     uint64_t freed = lmdb_private_count_freed(txn->txn) * lmdb_page_bytes(env->env);
@@ -321,13 +321,16 @@ static void keep_copy(struct state_lmdb *state, struct blob *copy)
         state->copies_capacity = MAX(16, 2 * state->copies_capacity);
         state->copies = memory_grow(state->copies, state->copies_capacity, sizeof *state->copies);
     }
-    state->copies[state->base.copies++] = copy;
+    state->copies[state->base.copies] = copy;
+    state->base.copies++;
 }
 
 static void state_release(struct state_store *store, size_t copies)
 {
-    while (store->copies > copies)
-        blob_unref(self(store)->copies[--store->copies]);
+    while (store->copies > copies) {
+        store->copies--;
+        blob_unref(self(store)->copies[store->copies]);
+    }
 }
 
 static void end_reading(struct state_store *store)
@@ -399,7 +402,11 @@ static enum err check_neighbour(struct state_lmdb *state, enum state_table table
 {
     struct slice unused;
     enum err err = load_current(state, table, row, &unused);
-    return err == OK && side * slice_compare(row->key, key) <= 0 ? ERR_CORRUPT : err;
+    if (err != OK)
+        return err;
+    int order = slice_compare(row->key, key);
+    bool is_in_order = side > 0 ? order > 0 : order < 0;
+    return is_in_order ? OK : ERR_CORRUPT;
 }
 
 /* Confirms that `key` is really absent.  A damaged key in the tree can mislead LMDB's search, which
@@ -527,7 +534,8 @@ static enum err state_skip(struct state_cursor *cursor, struct slice bound, uint
     struct state_lmdb *state = cursor->store;
     struct table_cursor *at = &cursor->at;
     struct slice key = at->key, stored = at->stored, unused;
-    uint64_t most = key.size > KEY_SEGMENT_SIZE ? 0 : *steps, waited_us = 0;
+    uint64_t most = key.size > KEY_SEGMENT_SIZE ? 0 : *steps;
+    uint64_t waited_us = 0;
     bool is_past = false;
     int code = 0;
     ASSERT(cursor->positioned);
@@ -537,11 +545,13 @@ static enum err state_skip(struct state_cursor *cursor, struct slice bound, uint
                   (bound.size > 0 && slice_compare(at->key, bound) >= 0);
         if (is_past)
             break;
-        if ((uintptr_t)at->key.data / PAGE_BYTES != (uintptr_t)key.data / PAGE_BYTES) {
-            uint64_t saved = most - *steps - 1;
-            if ((code = table_cursor_leap(at, bound, &saved)) != 0)
+        bool is_new_page = (uintptr_t)at->key.data / PAGE_BYTES != (uintptr_t)key.data / PAGE_BYTES;
+        if (is_new_page) {
+            uint64_t skipped = most - *steps - 1;
+            code = table_cursor_skip_page(at, bound, &skipped);
+            if (code != 0)
                 break;
-            *steps += saved;
+            *steps += skipped;
             look_ahead(cursor);
         }
         key = at->key;
@@ -551,6 +561,7 @@ static enum err state_skip(struct state_cursor *cursor, struct slice bound, uint
     state->base.waited_us += waited_us;
     bool verifies = *steps > 0 && !parts_is_id(stored);
     enum err err = verifies ? load(state, cursor->table, key, stored, NULL, &unused) : OK;
+    /* If the cursor has moved one row too far, move it back to `key`, the last row that counts. */
     if (err == OK && is_past && (code == 0 || code == MDB_NOTFOUND))
         code = code == 0 ? table_cursor_step(at, true) : table_cursor_seek(at, key, false);
     if (code == MDB_NOTFOUND || (code == 0 && !slice_equal(at->key, key)))
@@ -712,6 +723,7 @@ int state_lmdb_view_open(const char *file, struct state_store **out, uint64_t *u
         return code;
     }
     *used_bytes = lmdb_used_bytes(view->txn, env->dbis, STATE_DATABASES);
-    state_lmdb_view_set(*out = &view->base, view->txn);
+    state_lmdb_view_set(&view->base, view->txn);
+    *out = &view->base;
     return 0;
 }

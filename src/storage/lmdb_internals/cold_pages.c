@@ -27,7 +27,7 @@ struct cold_search cold_search_in(const void *map, MDB_txn *txn, const char *dat
 uint64_t cold_page_at(const struct cold_search *search, const void *address)
 {
     unsigned char resident;
-    uintptr_t page = (uintptr_t)address & -search->page_size;
+    uintptr_t page = (uintptr_t)address & ~(search->page_size - 1);
     bool is_cold =
         search->map != NULL && mincore((void *)page, 1, &resident) == 0 && !(resident & 1);
     return is_cold ? page - (uintptr_t)search->map : 0;
@@ -44,16 +44,14 @@ static uint64_t child_at(const struct page *branch, size_t page_size, uint32_t i
         !node_at(page_size, branch, i, &node, &content, &left))
         return UINT64_MAX;
     *key = slice_of(content, node.key_size);
-    /* A branch node stores its child's page number in the fields where a leaf has the size and the
-     * flags. */
-    return value_size(&node) | (uint64_t)node.flags << 32;
+    return child_page(&node);
 }
 
 /* Returns the index of the child that may contain `key`: the last one whose separator key is not
  * above `key`.  The first child has no separator. */
 static uint32_t find_child(const struct page *branch, size_t page_size, struct slice key)
 {
-    uint32_t low = 0, high = (branch->lower - (uint32_t)PAGE_HEADER_SIZE) / 2;
+    uint32_t low = 0, high = node_count(branch);
     while (high - low > 1) {
         uint32_t middle = (low + high) / 2;
         struct slice first;
@@ -83,7 +81,10 @@ unsigned cold_find_leaves(const struct cold_search *search, struct slice key, ui
     }
     while (n < most && number <= search->last_page) {
         leaves[n++] = (uintptr_t)search->map + number * search->page_size;
-        number = branch != NULL ? child_at(branch, search->page_size, ++i, &unused) : UINT64_MAX;
+        if (branch == NULL)
+            break;
+        i++;
+        number = child_at(branch, search->page_size, i, &unused);
     }
     return n;
 }

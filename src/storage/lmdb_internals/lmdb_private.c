@@ -36,9 +36,11 @@ void lmdb_private_check(MDB_txn *txn)
     MDB_stat stat;
     mdb_env_info(env, &info);
     mdb_env_stat(env, &stat);
-    if (txn_head->next_page != info.me_last_pgno + 1 || txn_head->id != mdb_txn_id(txn) ||
-        txn_head->env != env || env_head->map_bytes != info.me_mapsize ||
-        env_head->max_pages != info.me_mapsize / stat.ms_psize || txn_head->freed->count != 0)
+    bool txn_matches = txn_head->next_page == info.me_last_pgno + 1 &&
+                       txn_head->id == mdb_txn_id(txn) && txn_head->env == env;
+    bool env_matches = env_head->map_bytes == info.me_mapsize &&
+                       env_head->max_pages == info.me_mapsize / stat.ms_psize;
+    if (!txn_matches || !env_matches || txn_head->freed->count != 0)
         panic(EXIT_STATUS_IO, "this build of %s is not supported; install a release of LMDB 0.9",
               mdb_version(NULL, NULL, NULL));
 }

@@ -55,7 +55,8 @@ static int write_in_steps(int fd)
     struct stat file;
     if (fstat(fd, &file) != 0)
         return -1;
-    uint64_t size = (uint64_t)file.st_size, step = (size / STEP_BYTES / STEPS_MAX + 1) * STEP_BYTES;
+    uint64_t size = (uint64_t)file.st_size;
+    uint64_t step = (size / STEP_BYTES / STEPS_MAX + 1) * STEP_BYTES;
     for (uint64_t at = 0; at < size; at += step)
         if (write_range(fd, at, step, SYNC_FILE_RANGE_WAIT_AFTER) != 0)
             return -1;

@@ -32,7 +32,7 @@ uint32_t page_count_rest(MDB_txn *txn, const void *key, size_t key_max, struct s
     const struct page *page = (const void *)((uintptr_t)key & ~(page_size - 1));
     if (page->flags != PAGE_LEAF || page->lower < PAGE_HEADER_SIZE || page->lower > page_size)
         return 0;
-    uint32_t n = (page->lower - (uint32_t)PAGE_HEADER_SIZE) / 2;
+    uint32_t n = node_count(page);
     for (uint32_t rest = 0; rest < n; rest++) {
         const unsigned char *content;
         struct node node;
@@ -85,10 +85,14 @@ static void count_free(void *arg)
     int code = mdb_txn_begin(missing->env, NULL, MDB_RDONLY, &missing->txn);
     if (code == 0)
         code = mdb_cursor_open(missing->txn, FREE_LIST_DBI, &missing->cursor);
-    while (code == 0 && (code = mdb_cursor_get(missing->cursor, &key, &value, MDB_NEXT)) == 0) {
+    while (code == 0) {
+        code = mdb_cursor_get(missing->cursor, &key, &value, MDB_NEXT);
+        if (code != 0)
+            break;
         const size_t *pages = value.mv_data;
         for (size_t i = 1; i <= pages[0] && i < value.mv_size / sizeof *pages; i++)
-            missing->free += pages[i] >= missing->first;
+            if (pages[i] >= missing->first)
+                missing->free++;
     }
     missing->code = code == MDB_NOTFOUND ? 0 : code;
 }
@@ -164,13 +168,16 @@ uint64_t lmdb_punch_free_pages(MDB_txn *txn, size_t oldest, int fd)
     if (info.me_last_txnid != mdb_txn_id(txn) || fstat(fd, &file) != 0 ||
         mdb_cursor_open(txn, FREE_LIST_DBI, &cursor) != 0)
         return 0;
-    size_t first = info.me_last_pgno + 1, end = (size_t)file.st_size / stat.ms_psize, id, page;
+    size_t first = info.me_last_pgno + 1;
+    size_t end = (size_t)file.st_size / stat.ms_psize;
     while (mdb_cursor_get(cursor, &key, &value, MDB_NEXT) == 0) {
         const unsigned char *numbers = value.mv_data;
-        size_t count;
-        memcpy(&id, key.mv_data, sizeof id);
+        size_t freed_by, count, page;
+        memcpy(&freed_by, key.mv_data, sizeof freed_by);
         memcpy(&count, numbers, sizeof count);
-        for (size_t i = 1; id < oldest && i <= count && i < value.mv_size / sizeof page; i++) {
+        if (freed_by >= oldest)
+            continue;
+        for (size_t i = 1; i <= count && i < value.mv_size / sizeof page; i++) {
             memcpy(&page, numbers + i * sizeof page, sizeof page);
             if (page + 1 != first || first >= end) {
                 punch(fd, stat.ms_psize, first, end);
@@ -181,5 +188,6 @@ uint64_t lmdb_punch_free_pages(MDB_txn *txn, size_t oldest, int fd)
     }
     punch(fd, stat.ms_psize, first, end);
     mdb_cursor_close(cursor);
-    return lmdb_count_freed(txn, &(size_t){ oldest - 1 }) * stat.ms_psize;
+    size_t last_punched = oldest - 1;
+    return lmdb_count_freed(txn, &last_punched) * stat.ms_psize;
 }

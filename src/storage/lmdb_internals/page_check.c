@@ -69,9 +69,10 @@ static bool read_at(struct check *check, uint64_t page, size_t offset, void *out
  * referenced before. */
 static bool claim_page(struct check *check, uint64_t page)
 {
-    if (page < 2 || page > check->meta.last_page)
+    if (page < LMDB_META_PAGES || page > check->meta.last_page)
         return false;
-    unsigned char bit = (unsigned char)(1u << (page % 8)), *byte = &check->seen[page / 8];
+    unsigned char *byte = &check->seen[page / 8];
+    unsigned char bit = (unsigned char)(1u << (page % 8));
     bool first = (*byte & bit) == 0;
     *byte |= bit;
     return first;
@@ -99,6 +100,7 @@ static bool read_meta(struct check *check, uint64_t page, struct meta *out)
  * without overlapping. */
 static bool nodes_fit(const struct check *check, const struct page *page, uint32_t n)
 {
+    /* Nodes have even offsets and sizes, so one flag covers two bytes of the page. */
     static _Thread_local unsigned char used[PAGE_SIZE_MAX / 2];
     size_t sum = 0;
     memset(used, 0, check->page_size / 2);
@@ -127,12 +129,14 @@ static int compare(const struct walk *walk, const struct key *a, const unsigned 
         uint64_t left, right;
         memcpy(&left, a->bytes, sizeof left);
         memcpy(&right, b, sizeof right);
-        return (left > right) - (left < right);
+        if (left == right)
+            return 0;
+        return left < right ? -1 : 1;
     }
-    int order = memcmp(a->bytes, b, a->size < size ? a->size : size);
-    return order != 0 ? order : (a->size > size) - (a->size < size);
+    return slice_compare(slice_of(a->bytes, a->size), slice_of(b, size));
 }
 
+/* Checks that `key` may follow the previous key of the tree, and remembers it. */
 static bool next_key(struct walk *walk, const unsigned char *key, size_t size, bool branch)
 {
     if (size == 0 || ((walk->recorded.flags & MDB_INTEGERKEY) && size != sizeof(uint64_t)))
@@ -156,9 +160,12 @@ static void *read_overflow_value(struct walk *walk, uint64_t first, size_t size)
     struct check *check = walk->check;
     struct page head;
     if (size > VALUE_MAX || first >= check->file_pages ||
-        !read_at(check, first, 0, &head, PAGE_HEADER_SIZE) || head.number != first ||
-        head.flags != PAGE_OVERFLOW || head.n > check->file_pages - first ||
-        head.n * check->page_size < PAGE_HEADER_SIZE + size)
+        !read_at(check, first, 0, &head, PAGE_HEADER_SIZE))
+        return NULL;
+    bool is_overflow = head.number == first && head.flags == PAGE_OVERFLOW;
+    bool lies_in_file = head.n <= check->file_pages - first;
+    bool holds_value = head.n * check->page_size >= PAGE_HEADER_SIZE + size;
+    if (!is_overflow || !lies_in_file || !holds_value)
         return NULL;
     walk->found.overflows += head.n;
     for (uint64_t i = 0; i < head.n; i++)
@@ -215,8 +222,10 @@ static bool check_row(struct walk *walk, const struct node *node, struct slice k
             visitor->database(visitor->arg, key);
         return check_tree(walk->check, &tree, false, false);
     }
-    if (node->flags == NODE_BIG)
-        value.data = big = read_overflow_value(walk, number_at(value.data, 0), value.size);
+    if (node->flags == NODE_BIG) {
+        big = read_overflow_value(walk, number_at(value.data, 0), value.size);
+        value.data = big;
+    }
     bool good = node->flags == 0 || big != NULL;
     if (good && walk->is_free)
         good = check_free(walk->check, value);
@@ -242,12 +251,21 @@ static bool check_nodes(struct walk *walk, const struct page *page, uint32_t n, 
         /* LMDB ignores the first key of a branch page, so its order is not checked. */
         if ((leaf || i > 0) && !next_key(walk, key, node.key_size, !leaf))
             return false;
-        uint64_t child = value_size(&node) | (uint64_t)node.flags << 32;
-        if (leaf ? !check_row(walk, &node, slice_of(key, node.key_size))
-                 : !check_page(walk, child, depth + 1))
+        bool good = leaf ? check_row(walk, &node, slice_of(key, node.key_size))
+                         : check_page(walk, child_page(&node), depth + 1);
+        if (!good)
             return false;
     }
     return true;
+}
+
+static bool has_valid_header(const struct check *check, const struct page *page, uint64_t number,
+                             bool leaf)
+{
+    bool has_nodes = page->lower > PAGE_HEADER_SIZE && page->lower % 2 == 0;
+    bool gap_is_inside = page->lower <= page->upper && page->upper <= check->page_size;
+    return page->number == number && page->flags == (leaf ? PAGE_LEAF : PAGE_BRANCH) && has_nodes &&
+           gap_is_inside;
 }
 
 static bool check_page(struct walk *walk, uint64_t number, uint32_t depth)
@@ -260,14 +278,17 @@ static bool check_page(struct walk *walk, uint64_t number, uint32_t depth)
         return false;
     struct page *page = memory_new(sizeof *page);
     bool leaf = depth == walk->recorded.depth;
-    bool good = read_at(check, number, 0, page, check->page_size) && page->number == number &&
-                page->flags == (leaf ? PAGE_LEAF : PAGE_BRANCH) && page->lower % 2 == 0 &&
-                page->lower > PAGE_HEADER_SIZE && page->lower <= page->upper &&
-                page->upper <= check->page_size;
-    uint32_t n = good ? (page->lower - (uint32_t)PAGE_HEADER_SIZE) / 2 : 0;
-    good = good && (leaf || n > 1 || walk->is_free) && nodes_fit(check, page, n) &&
-           check_nodes(walk, page, n, depth);
-    *(leaf ? &walk->found.leaves : &walk->found.branches) += 1;
+    bool good = read_at(check, number, 0, page, check->page_size) &&
+                has_valid_header(check, page, number, leaf);
+    uint32_t n = good ? node_count(page) : 0;
+    /* LMDB asserts that a branch has at least two children, except in its free list. */
+    bool has_enough_nodes = leaf || n > 1 || walk->is_free;
+    good =
+        good && has_enough_nodes && nodes_fit(check, page, n) && check_nodes(walk, page, n, depth);
+    if (leaf)
+        walk->found.leaves++;
+    else
+        walk->found.branches++;
     free(page);
     return good;
 }
@@ -281,11 +302,12 @@ static bool check_tree(struct check *check, const struct tree *tree, bool is_fre
     *walk = (struct walk){
         .check = check, .recorded = *tree, .is_free = is_free, .is_names = is_names
     };
-    bool good = tree->depth > 0 && tree->depth <= DEPTH_MAX && check_page(walk, tree->root, 1) &&
-                walk->found.branches == tree->branches && walk->found.leaves == tree->leaves &&
-                walk->found.overflows == tree->overflows && walk->found.entries == tree->entries;
+    bool good = tree->depth > 0 && tree->depth <= DEPTH_MAX && check_page(walk, tree->root, 1);
+    const struct tree *found = &walk->found;
+    bool counts_match = found->branches == tree->branches && found->leaves == tree->leaves &&
+                        found->overflows == tree->overflows && found->entries == tree->entries;
     free(walk);
-    return good;
+    return good && counts_match;
 }
 
 /* ---- Checking the whole file */
@@ -299,9 +321,9 @@ static bool read_metas(struct check *check, struct meta *first, struct meta *sec
         if (!read_meta(check, 0, first))
             return false;
         check->page_size = first->free.pad;
-        if (check->page_size < PAGE_SIZE_MIN || check->page_size > PAGE_SIZE_MAX ||
-            (check->page_size & (check->page_size - 1)) != 0 || !read_meta(check, 1, second) ||
-            !read_meta(check, 0, &again))
+        bool is_page_size = check->page_size >= PAGE_SIZE_MIN &&
+                            check->page_size <= PAGE_SIZE_MAX && powerof2(check->page_size);
+        if (!is_page_size || !read_meta(check, 1, second) || !read_meta(check, 0, &again))
             return false;
     } while (again.transaction != first->transaction);
     return second->free.pad == check->page_size;
@@ -318,12 +340,12 @@ static bool check_metas(struct check *check)
     struct stat file;
     if (!read_metas(check, &check->meta, &other) || !are_consecutive(&check->meta, &other))
         return false;
-    bool second = check->meta.transaction < other.transaction;
-    if (second)
+    unsigned newest_page = check->meta.transaction < other.transaction ? 1 : 0;
+    if (newest_page == 1)
         check->meta = other;
     /* LMDB keeps even transaction ids in meta page 0, and odd ones in page 1.  If the newest id is
      * in the wrong page, LMDB would use the older page. */
-    if (check->meta.transaction % 2 != second)
+    if (check->meta.transaction % 2 != newest_page)
         return false;
     /* Measure the file only after reading the meta pages, because a running node may be lengthening
      * it. */
@@ -334,10 +356,10 @@ static bool check_metas(struct check *check)
     /* A forged `last_page` must not make us allocate a huge bitmap.  Each page either lies in the
      * file, or is a free page whose 8-byte number is stored in the file.  So the file's size limits
      * the number of pages. */
+    uint64_t pages_max = check->file_pages + (uint64_t)file.st_size / sizeof(uint64_t);
     const struct meta *meta = &check->meta;
-    return meta->transaction < UINT64_MAX / 2 &&
-           meta->last_page < check->file_pages + (uint64_t)file.st_size / sizeof(uint64_t) &&
-           (meta->free.flags & ~NOSUBDIR) == MDB_INTEGERKEY && meta->names.flags == 0;
+    bool has_our_flags = (meta->free.flags & ~NOSUBDIR) == MDB_INTEGERKEY && meta->names.flags == 0;
+    return meta->last_page < pages_max && meta->transaction < UINT64_MAX / 2 && has_our_flags;
 }
 
 /* Returns true if every page beyond the end of the file is in the free list.  Such pages may be
@@ -376,7 +398,11 @@ enum err pages_check(int fd, const struct page_visitor *visitor)
         if (claim_page(&check, page))
             visitor->unlisted(visitor->arg, page);
     free(check.seen);
-    return good ? OK : check.cancelled ? ERR_SHUTTING_DOWN : check.io_failed ? ERR_IO : ERR_CORRUPT;
+    if (good)
+        return OK;
+    if (check.cancelled)
+        return ERR_SHUTTING_DOWN;
+    return check.io_failed ? ERR_IO : ERR_CORRUPT;
 }
 
 bool pages_database_is_damaged(int fd, const char *name)

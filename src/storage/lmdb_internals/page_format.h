@@ -94,9 +94,22 @@ static inline bool node_at(size_t page_size, const struct page *page, uint32_t i
     return out->key_size <= KEY_MAX && out->key_size <= *left;
 }
 
+/* `page` must be a branch or a leaf whose `lower` has been checked. */
+static inline uint32_t node_count(const struct page *page)
+{
+    return (page->lower - (uint32_t)PAGE_HEADER_SIZE) / (uint32_t)sizeof(uint16_t);
+}
+
 static inline uint32_t value_size(const struct node *node)
 {
     return node->low | (uint32_t)node->high << 16;
+}
+
+/* A branch node stores its child's page number in the fields where a leaf node has the value's size
+ * and the flags. */
+static inline uint64_t child_page(const struct node *node)
+{
+    return value_size(node) | (uint64_t)node->flags << 32;
 }
 
 /* Returns the bytes that a node takes in its page.  LMDB pads each node to an even size. */

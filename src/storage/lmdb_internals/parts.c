@@ -57,13 +57,16 @@ static bool is_in_leaf(struct slice key, struct slice part)
  * parts are kept to an eighth of a page. */
 static size_t part_size(size_t page_size, size_t leaf_used, size_t remaining)
 {
-    size_t whole = page_size - PAGE_HEADER_SIZE, share = whole / SMALL_PARTS_PER_PAGE;
-    size_t node = leaf_used == 0 ? share : whole / 2;
-    if (remaining >= whole - share)
-        return MIN(remaining, whole);
-    if (leaf_used + 2 * PART_OVERHEAD < whole)
-        node = MIN(node, whole - leaf_used);
-    return MIN(remaining, node - PART_OVERHEAD);
+    size_t capacity = page_size - PAGE_HEADER_SIZE;
+    size_t eighth = capacity / SMALL_PARTS_PER_PAGE;
+    if (remaining >= capacity - eighth)
+        return MIN(remaining, capacity);
+    /* LMDB would move a node that is larger than half a page to an overflow page. */
+    size_t node_max = leaf_used == 0 ? eighth : capacity / 2;
+    bool leaf_has_space = leaf_used + 2 * PART_OVERHEAD < capacity;
+    if (leaf_has_space)
+        node_max = MIN(node_max, capacity - leaf_used);
+    return MIN(remaining, node_max - PART_OVERHEAD);
 }
 
 /* Updates the estimate of how full the last leaf page is, after a part of `size` bytes was
@@ -71,7 +74,9 @@ static size_t part_size(size_t page_size, size_t leaf_used, size_t remaining)
 static void note_part(struct lmdb_txn *txn, MDB_dbi dbi, MDB_stat *stat, size_t size)
 {
     size_t leaves = stat->ms_leaf_pages;
-    size_t node = PART_OVERHEAD + (size > stat->ms_psize / 2 ? sizeof(uint64_t) : size - size % 2);
+    /* For a part in a page of its own, the leaf holds only that page's number. */
+    bool has_own_page = size > stat->ms_psize / 2;
+    size_t node = PART_OVERHEAD + (has_own_page ? sizeof(uint64_t) : size - size % 2);
     mdb_stat(txn->txn, dbi, stat);
     if (stat->ms_leaf_pages > leaves)
         txn->parts.leaf_used = node;
@@ -131,19 +136,23 @@ void parts_delete(struct lmdb_txn *txn, MDB_dbi dbi, const void *id)
 size_t parts_find_stranded(struct lmdb_txn *txn, MDB_dbi dbi, const void *id,
                            unsigned char out[PARTS_STRANDED_MAX][PARTS_ID_SIZE])
 {
-    uint64_t at = txn->parts.swept, end = big_endian_get(id, PARTS_ID_SIZE);
+    uint64_t at = txn->parts.last_deleted;
+    uint64_t end = big_endian_get(id, PARTS_ID_SIZE);
     size_t n = 0;
-    txn->parts.swept = end;
+    txn->parts.last_deleted = end;
     while (at != 0 && at + 1 < end) {
         unsigned char next[PARTS_ID_SIZE];
         big_endian_put(next, at + 1, sizeof next);
         struct slice key = slice_of(next, sizeof next), part;
-        if (!lmdb_txn_seek(txn, dbi, &key, &part) || key.size != PART_KEY_SIZE ||
-            (at = big_endian_get(key.data, PARTS_ID_SIZE)) > end)
+        if (!lmdb_txn_seek(txn, dbi, &key, &part) || key.size != PART_KEY_SIZE)
+            break;
+        at = big_endian_get(key.data, PARTS_ID_SIZE);
+        if (at > end)
             break;
         if (n == PARTS_STRANDED_MAX || !is_in_leaf(key, part))
             return 0;
-        memcpy(out[n++], key.data, PARTS_ID_SIZE);
+        memcpy(out[n], key.data, PARTS_ID_SIZE);
+        n++;
     }
     return n;
 }
@@ -158,7 +167,8 @@ bool parts_join(struct parts_joiner *joiner, struct slice key, struct slice part
         return false;
     }
     if (joiner->record == NULL || !belongs_to(key, joiner->id)) {
-        joiner->malformed |= joiner->missing > 0;
+        if (joiner->missing > 0)
+            joiner->malformed = true;
         blob_unref(joiner->record);
         joiner->record = blob_new(remaining);
         joiner->missing = remaining;

@@ -21,7 +21,9 @@ enum {
     /* This is the default readahead of a disk.  The kernel may ignore the rest of a larger
      * request. */
     REQUEST_BYTES = 128 * 1024,
-    SCAN_PAGES_MIN = 4,
+    SCAN_PAGES_MIN = 4, /* Gets count as a scan once they have read this many pages in order. */
+    LEAVES_AHEAD_PER_LEAF =
+        4, /* For each leaf that a cursor has passed, it looks this many ahead. */
     SCAN_LEAVES_MAX = 64,
 };
 
@@ -58,7 +60,9 @@ static void *find_map(MDB_txn *txn, MDB_dbi dbi)
 void readahead_adjust(struct state_env *env, MDB_txn *txn, uint64_t used_bytes)
 {
     bool exceeded = atomic_load(&env->exceeds_memory);
-    bool exceeds = used_bytes > (exceeded ? memory_limit() / 5 * 2 : memory_limit() / 2);
+    /* The two thresholds differ, so that a state near the limit does not switch back and forth. */
+    uint64_t threshold = exceeded ? memory_limit() / 5 * 2 : memory_limit() / 2;
+    bool exceeds = used_bytes > threshold;
     if (exceeds == exceeded)
         return;
     void *map = find_map(txn, env->dbis[TABLE_META]);
@@ -112,16 +116,19 @@ void readahead_scan(struct leaf_scan *scan, const struct state_env *env, MDB_txn
     uintptr_t page = page_start((uintptr_t)key.data), leaves[1 + SCAN_LEAVES_MAX];
     if (page == scan->page)
         return;
-    scan->passed += scan->page != 0;
+    if (scan->page != 0)
+        scan->passed++;
     scan->page = page;
-    scan->ahead -= scan->ahead > 0;
-    unsigned wanted = MIN(SCAN_PAGES_MIN * scan->passed, SCAN_LEAVES_MAX);
+    if (scan->ahead > 0)
+        scan->ahead--;
+    unsigned wanted = MIN(LEAVES_AHEAD_PER_LEAF * scan->passed, SCAN_LEAVES_MAX);
+    /* Request leaves in batches: only when half of the wanted ones have been used up. */
     if (scan->ahead >= wanted / 2)
         return;
     struct cold_search search = cold_search_in(env->map, txn, state_table_names[table]);
     unsigned n = cold_find_leaves(&search, key, leaves, 1 + wanted);
     request_leaves(leaves, 1 + scan->ahead, n);
-    scan->ahead = n - (n > 0);
+    scan->ahead = n > 0 ? n - 1 : 0; /* leaves[0] is the leaf that the cursor is on. */
 }
 
 void readahead_changes(const struct state_env *env, MDB_txn *txn,

@@ -8,6 +8,7 @@
 #include "../snapshot/state_stream.h"
 #include "../value_checksum.h"
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/clock.h>
 #include <holdfast/formats.h>
 #include <holdfast/mark_row.h>
@@ -32,7 +33,7 @@ struct store_space memory_space(const struct memory_disk *disk, const struct mem
 void memory_allocate(struct memory_disk *disk, struct memory_file *file, uint64_t bytes,
                      const struct storage_options *options)
 {
-    uint64_t growth = MIN(bytes - MIN(bytes, file->allocated_bytes), disk->free_bytes);
+    uint64_t growth = MIN(excess(bytes, file->allocated_bytes), disk->free_bytes);
     file->allocated_bytes += growth;
     if (disk->free_bytes != UINT64_MAX)
         disk->free_bytes -= growth;
@@ -104,8 +105,10 @@ void memory_meta_put(struct memory_disk *disk, const struct meta_put *row)
     uint32_t i = 0;
     while (i < disk->n_meta && strcmp(disk->meta[i].key, row->key) != 0)
         i++;
-    if (i == disk->n_meta)
-        disk->meta = memory_grow(disk->meta, ++disk->n_meta, sizeof *disk->meta);
+    if (i == disk->n_meta) {
+        disk->n_meta++;
+        disk->meta = memory_grow(disk->meta, disk->n_meta, sizeof *disk->meta);
+    }
     disk->meta[i] = *row;
 }
 
@@ -248,7 +251,7 @@ struct memory_disk *memory_disk_new(const struct identity *identity)
         random_bytes(disk->identity.incarnation, INCARNATION_SIZE);
     disk->log.first = 1;
     disk->free_bytes = UINT64_MAX;
-    disk->log_file.page_bytes = disk->state_file.page_bytes = 4096;
+    disk->log_file.page_bytes = disk->state_file.page_bytes = PAGE_BYTES;
 
     struct meta_put rows[IDENTITY_ROWS + VOTE_ROWS];
     meta_of_identity(&disk->identity, rows);

@@ -81,7 +81,9 @@ static enum err create_snapshot(struct snapshot_memory *store, struct snapshot_j
     job->streamed = store->disk->full;
     if (memory_verify_state(store->disk) != OK)
         return ERR_CORRUPT;
-    *file = (struct memory_outgoing){ job->file = ++store->last_number, blob_new(0) };
+    store->last_number++;
+    job->file = store->last_number;
+    *file = (struct memory_outgoing){ .number = job->file, .bytes = blob_new(0) };
     struct row_encoder encoder = { .emit = append_piece, .arg = &file->bytes };
     struct state_store *view = state_memory_view(store->disk);
     verifier_init(&verifier, NULL);
@@ -123,7 +125,9 @@ static enum err begin(struct snapshot_memory *store, struct snapshot_job *job)
         memory_incoming_drop(disk);
         if (job->info.size == 0)
             return ERR_CORRUPT;
-        if (disk->full || (map > 0 && job->info.size > map / 10 * 9))
+        /* As in a real file, the rows cannot use the whole map.  Assume a tenth for overhead. */
+        bool exceeds_map = map > 0 && job->info.size > map / 10 * 9;
+        if (disk->full || exceeds_map)
             return ERR_NO_SPACE;
         in->begun = true;
         in->info = job->info;

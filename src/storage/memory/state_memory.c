@@ -143,7 +143,7 @@ bool state_memory_write_one(struct state_memory *state)
 
 size_t state_memory_unwritten(const struct state_memory *state)
 {
-    return state->n_unwritten + install_pending(state);
+    return state->n_unwritten + (install_pending(state) ? 1 : 0);
 }
 
 void state_memory_crash(struct state_memory *state, size_t kept)

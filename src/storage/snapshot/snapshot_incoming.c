@@ -56,7 +56,8 @@ enum err incoming_abort(struct incoming *in)
     incoming_close(in);
     /* Keep the data file open while it is removed, so that files_close_paced can free its blocks
      * gradually. */
-    int code = 0, fd = open_data(in);
+    int fd = open_data(in);
+    int code = 0;
     /* Remove the file `info` first.  If a crash interrupts the removal, a start ignores data
      * without `info`. */
     files_remove(&code, in->directory->path, INCOMING_DIRECTORY "/info");
@@ -97,10 +98,12 @@ static bool resume(struct incoming *in, const struct snapshot_job *job)
     struct row_encoder encoder = { .emit = replay_piece, .arg = in };
     struct verifier unused;
     struct state_store *view;
-    int fd;
     if (snapshot_info_read(in->directory->path, &in->progress) != OK ||
         !snapshot_info_equal(&in->progress.info, &job->info) ||
-        files_join(file, in->directory->path, INCOMING_FILE) != 0 || (fd = open_data(in)) < 0)
+        files_join(file, in->directory->path, INCOMING_FILE) != 0)
+        return false;
+    int fd = open_data(in);
+    if (fd < 0)
         return false;
     enum err err = pages_check(fd, &(struct page_visitor){ 0 });
     close(fd);
@@ -148,9 +151,10 @@ static enum err check_space(const struct incoming *in, const struct snapshot_job
         files_free_now();
     if (needed <= allocation_for_snapshot(path, map, 0))
         return OK;
-    if (!discard_state(in, job, needed, map))
-        return lmdb_err(needed > allocation_for_snapshot(path, map, INT64_MAX) ? MDB_MAP_FULL
-                                                                               : ENOSPC);
+    if (!discard_state(in, job, needed, map)) {
+        bool exceeds_map = needed > allocation_for_snapshot(path, map, INT64_MAX);
+        return lmdb_err(exceeds_map ? MDB_MAP_FULL : ENOSPC);
+    }
     files_remove(&(int){ 0 }, path, STATE_DIRECTORY "/" BALLAST_FILE);
     panic(EXIT_STATUS_CORRUPT,
           "removed the outdated state in %s, because the disk has no space for both it and a "
@@ -187,7 +191,9 @@ enum err incoming_begin(struct incoming *in, struct snapshot_job *job)
     incoming_close(in);
     if (!resume(in, job)) {
         err = is_cancelled() ? ERR_SHUTTING_DOWN : incoming_abort(in);
-        if (err != OK || (err = check_space(in, job)) != OK) {
+        if (err == OK)
+            err = check_space(in, job);
+        if (err != OK) {
             in->shortage = lmdb_shortage(in->directory->path);
             return err;
         }
@@ -251,7 +257,9 @@ enum err incoming_verify(struct incoming *in, const struct snapshot_job *job)
     if (err == OK)
         err = bulk_load_finish(&in->load, job->size);
     incoming_close(in);
-    if (err == OK && (err = try_loading(in)) == OK) {
+    if (err == OK)
+        err = try_loading(in);
+    if (err == OK) {
         in->progress.verified = true;
         err = lmdb_err(snapshot_info_write(in->directory->path, &in->progress));
         crash_point("snapshot: verified");

@@ -123,13 +123,17 @@ static enum err work_on_outgoing(struct snapshot_lmdb *store, struct task *task)
     struct snapshot_job *job = task->job;
     bool is_new = job->type == SNAPSHOT_COPY;
     struct slot *slot = store->slots, *end = slot + SNAPSHOT_FILES_MAX;
-    while (slot < end && slot->number != (is_new ? 0 : job->file))
+    uint64_t number = is_new ? 0 : job->file; /* A new snapshot needs a free slot, which has 0. */
+    while (slot < end && slot->number != number)
         slot++;
     if (is_new) {
         enum err err =
             slot < end ? outgoing_new(task->state, job, &slot->snapshot) : ERR_OVERLOADED;
-        if (err == OK)
-            job->file = slot->number = ++store->last_number;
+        if (err == OK) {
+            store->last_number++;
+            slot->number = store->last_number;
+            job->file = slot->number;
+        }
         job->streamed = true;
         return err;
     }
@@ -152,14 +156,19 @@ static enum err rewrite_state(struct incoming *in, struct task *task)
     struct outgoing *out = NULL;
     struct slice part;
     enum err err = incoming_abort(in);
-    if (err == OK && (err = outgoing_new(task->state, &copy, &out)) == OK) {
+    if (err == OK)
+        err = outgoing_new(task->state, &copy, &out);
+    if (err == OK) {
         job->info = copy.info;
         job->total_bytes = copy.info.size;
         err = incoming_begin(in, job);
     }
-    for (; err == OK && in->size < job->info.size; job->done_bytes = in->size)
-        if ((err = outgoing_peek(out, in->size, &part)) == OK)
+    while (err == OK && in->size < job->info.size) {
+        err = outgoing_peek(out, in->size, &part);
+        if (err == OK)
             err = incoming_write(in, in->size, part);
+        job->done_bytes = in->size;
+    }
     outgoing_free(out);
     if (err != OK && incoming_abort(in) != OK)
         log_warn("a broken copy could not be removed", "path=%s", in->directory->path);

@@ -16,6 +16,7 @@
 #include "snapshot_swap.h"
 #include "state_stream.h"
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/log.h>
@@ -40,7 +41,7 @@ enum {
 };
 
 /* One piece of the stream: its header, a block of rows, or its trailer. */
-struct mark {
+struct piece {
     /* The place of the piece in the stream, and the seed of its checksum, which is the checksum of
      * the previous piece. */
     uint64_t offset, size, seed;
@@ -59,24 +60,29 @@ struct outgoing {
     int fd;
     uint64_t size;
     struct row_encoder scan;
-    struct mark *marks;
-    size_t n_marks, n_encoded;
+    struct piece *pieces;
+    size_t n_pieces, n_encoded;
     struct block {
-        const struct mark *mark;
+        const struct piece *piece;
         struct row_encoder encoder;
         struct slice bytes;
     } cache[CACHED_BLOCKS];
 };
 
-static enum err add_mark(void *arg, struct slice piece, const struct stream_row *first)
+static enum err add_piece(void *arg, struct slice bytes, const struct stream_row *first)
 {
     struct outgoing *out = arg;
-    if (powerof2(out->n_marks))
-        out->marks = memory_grow(out->marks, 2 * out->n_marks + 1, sizeof *out->marks);
-    out->marks[out->n_marks++] = (struct mark){ out->size, piece.size, out->scan.stream.seed,
-                                                first != NULL ? first->table : STATE_TABLES,
-                                                blob_copy(first != NULL ? first->key : piece) };
-    out->size += piece.size;
+    if (powerof2(out->n_pieces))
+        out->pieces = memory_grow(out->pieces, 2 * out->n_pieces + 1, sizeof *out->pieces);
+    out->pieces[out->n_pieces] = (struct piece){
+        .offset = out->size,
+        .size = bytes.size,
+        .seed = out->scan.stream.seed,
+        .table = first != NULL ? first->table : STATE_TABLES,
+        .bytes = blob_copy(first != NULL ? first->key : bytes),
+    };
+    out->n_pieces++;
+    out->size += bytes.size;
     return OK;
 }
 
@@ -87,14 +93,17 @@ enum err outgoing_new(struct state_env *state, struct snapshot_job *job, struct 
     if (mdb_txn_begin(state->env, NULL, MDB_RDONLY, &txn) != 0)
         return ERR_OVERLOADED; /* All slots in LMDB's reader table are taken. */
     struct outgoing *out = memory_new(sizeof *out);
-    *out = (struct outgoing){ state_env_ref(state), txn, state_lmdb_view_new(state),
-                              .scan = { .emit = add_mark, .arg = out } };
+    *out = (struct outgoing){ .state = state_env_ref(state),
+                              .txn = txn,
+                              .view = state_lmdb_view_new(state),
+                              .scan = { .emit = add_piece, .arg = out } };
     state_lmdb_view_set(out->view, txn);
     verifier_init(&verifier, job->checks);
     uint64_t space = lmdb_used_bytes(txn, state->dbis, STATE_DATABASES);
     enum err err = state_stream_write(out->view, space, &verifier, &out->scan);
-    if (err == OK && (err = verifier_compare(&verifier)) == OK &&
-        verifier_load(&verifier, out->view) != OK)
+    if (err == OK)
+        err = verifier_compare(&verifier);
+    if (err == OK && verifier_load(&verifier, out->view) != OK)
         /* ERR_CORRUPT would restart the node for a repair.  But the checksums match, so that start
          * would find no damage to repair. */
         err = ERR_IO;
@@ -110,11 +119,11 @@ enum err outgoing_new(struct state_env *state, struct snapshot_job *job, struct 
 
 static void release_state(struct outgoing *out)
 {
-    for (size_t i = 0; i < out->n_marks; i++)
-        blob_unref(out->marks[i].bytes);
+    for (size_t i = 0; i < out->n_pieces; i++)
+        blob_unref(out->pieces[i].bytes);
     for (size_t i = 0; i < CACHED_BLOCKS; i++)
         row_stream_fini(&out->cache[i].encoder.stream);
-    free(out->marks);
+    free(out->pieces);
     out->view->ops->close(out->view);
     mdb_txn_abort(out->txn);
     state_env_unref(out->state);
@@ -145,47 +154,55 @@ static enum err encode_row(void *encoder, const struct stream_row *row)
 
 /* Encodes the block that `piece` describes, or finds it in the cache.  Returns NULL if its rows
  * cannot be read, or differ from those of the first scan. */
-static const struct block *encode_block(struct outgoing *out, const struct mark *mark)
+static const struct block *encode_block(struct outgoing *out, const struct piece *piece)
 {
     for (size_t i = 0; i < CACHED_BLOCKS; i++)
-        if (out->cache[i].mark == mark)
+        if (out->cache[i].piece == piece)
             return &out->cache[i];
-    struct block *block = &out->cache[out->n_encoded++ % CACHED_BLOCKS];
-    const struct stream_row from = { .table = mark->table, .key = blob_slice(mark->bytes) };
+    struct block *block = &out->cache[out->n_encoded % CACHED_BLOCKS];
+    out->n_encoded++;
+    const struct stream_row from = { .table = piece->table, .key = blob_slice(piece->bytes) };
     *block = (struct block){ .encoder = { keep_block, block, block->encoder.stream } };
-    block->encoder.stream.seed = mark->seed;
+    block->encoder.stream.seed = piece->seed;
     enum err err = state_stream_scan(out->view, &from, encode_row, &block->encoder);
     if (err != ERR_OUT_OF_RANGE)
         err = row_encoder_end_block(&block->encoder);
-    if (err != ERR_OUT_OF_RANGE || block->encoder.stream.seed != mark[1].seed)
+    if (err != ERR_OUT_OF_RANGE || block->encoder.stream.seed != piece[1].seed)
         return NULL;
-    block->mark = mark;
+    block->piece = piece;
     return block;
 }
 
 static int compare_offset(const void *key, const void *element)
 {
     const uint64_t *offset = key;
-    const struct mark *mark = element;
-    return *offset < mark->offset ? -1 : *offset >= mark->offset + mark->size;
+    const struct piece *piece = element;
+    if (*offset < piece->offset)
+        return -1;
+    return *offset < piece->offset + piece->size ? 0 : 1;
 }
 
 enum err outgoing_peek(struct outgoing *out, uint64_t offset, struct slice *bytes)
 {
-    const struct mark *mark =
-        bsearch(&offset, out->marks, out->n_marks, sizeof *mark, compare_offset);
-    const struct block *block = NULL;
-    if (mark == NULL || is_cancelled() ||
-        (mark->table < STATE_TABLES && (block = encode_block(out, mark)) == NULL))
+    const struct piece *piece =
+        bsearch(&offset, out->pieces, out->n_pieces, sizeof *piece, compare_offset);
+    if (piece == NULL || is_cancelled())
         return ERR_IO;
-    const unsigned char *start = block != NULL ? block->bytes.data : mark->bytes->data;
-    *bytes = slice_of(start + (offset - mark->offset), mark->offset + mark->size - offset);
+    const unsigned char *start = piece->bytes->data;
+    if (piece->table < STATE_TABLES) {
+        const struct block *block = encode_block(out, piece);
+        if (block == NULL)
+            return ERR_IO;
+        start = block->bytes.data;
+    }
+    *bytes = slice_of(start + (offset - piece->offset), piece->offset + piece->size - offset);
     return OK;
 }
 
 enum err outgoing_read(struct outgoing *out, struct snapshot_job *job)
 {
-    struct blob *bytes = blob_new(MIN(job->size, out->size - MIN(job->offset, out->size)));
+    uint64_t remaining = excess(out->size, job->offset);
+    struct blob *bytes = blob_new(MIN(job->size, remaining));
     struct slice part;
     size_t got = 0;
     if (out->state == NULL)
@@ -207,13 +224,16 @@ enum err outgoing_spool(struct outgoing *out, const char *path)
     int code = 0;
     if (out->size * SPOOL_SPACE_PART + DISK_RESERVE_BYTES > disk_size_at(path).free_bytes)
         return lmdb_err(ENOSPC);
-    if ((out->fd = files_open(path, SPOOL_FILE, O_RDWR | O_CREAT | O_NOFOLLOW)) < 0)
+    out->fd = files_open(path, SPOOL_FILE, O_RDWR | O_CREAT | O_NOFOLLOW);
+    if (out->fd < 0)
         return lmdb_err(errno);
     files_remove(&code, path, SPOOL_FILE);
     enum err err = lmdb_err(code);
-    for (uint64_t at = 0; err == OK && at < out->size; at += part.size)
-        if ((err = outgoing_peek(out, at, &part)) == OK)
+    for (uint64_t at = 0; err == OK && at < out->size; at += part.size) {
+        err = outgoing_peek(out, at, &part);
+        if (err == OK)
             err = lmdb_err(files_write_paced(out->fd, part.data, part.size, at));
+    }
     crash_point("snapshot: spooled");
     if (err == OK)
         release_state(out);

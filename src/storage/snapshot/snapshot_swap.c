@@ -47,7 +47,8 @@ unsigned set_aside_states(const char *path)
 {
     unsigned n = 0;
     for (unsigned slot = 0; slot < SET_ASIDE_STATES_MAX; slot++)
-        n += files_exist(path, set_aside_folder(slot));
+        if (files_exist(path, set_aside_folder(slot)))
+            n++;
     return n;
 }
 

@@ -33,7 +33,11 @@ enum err state_stream_scan(struct state_store *store, const struct stream_row *f
     for (; err == OK && row.table < STATE_TABLES; row.table++, row.key.size = 0) {
         struct state_cursor *cursor = store->ops->cursor_open(store, row.table);
         err = store->ops->seek(cursor, row.key, false, &row.key, &row.value);
-        while (err == OK && (is_local(&row) || (err = fn(arg, &row)) == OK)) {
+        while (err == OK) {
+            if (!is_local(&row))
+                err = fn(arg, &row);
+            if (err != OK)
+                break;
             struct slice previous = row.key;
             err = store->ops->step(cursor, false, &row.key, &row.value);
             if (err == OK && slice_compare(previous, row.key) >= 0)
@@ -71,7 +75,9 @@ enum err state_stream_write(struct state_store *store, uint64_t space, struct ve
 {
     struct stream_writer writer = { verifier, encoder };
     enum err err = row_encoder_begin(encoder, space);
-    if (err == OK && (err = state_stream_scan(store, NULL, write_row, &writer)) == OK)
+    if (err == OK)
+        err = state_stream_scan(store, NULL, write_row, &writer);
+    if (err == OK)
         err = row_encoder_end(encoder, verifier->info.digest);
     if (err != OK)
         FAULT(verifier, err, "cannot be read after %s", COUNTED(encoder->stream.rows, "row"));
@@ -99,14 +105,17 @@ enum err state_stream_end(struct stream_reader *reader, enum err err)
 {
     struct row_decoder *decoder = &reader->decoder;
     struct verifier *verifier = reader->verifier;
-    if ((verifier->unsupported = decoder->version > ROW_STREAM_VERSION_NEWEST))
+    verifier->unsupported = decoder->version > ROW_STREAM_VERSION_NEWEST;
+    if (verifier->unsupported)
         return FAULT(verifier, ERR_CORRUPT,
                      "is in backup format %" PRIu64
                      ", and this program reads up to %d; " NEWER_FORMAT_ADVICE,
                      decoder->version, ROW_STREAM_VERSION_NEWEST);
     if (verify_format(verifier, STATE_FORMAT) != OK)
         return ERR_CORRUPT;
-    if (err != OK || (err = row_decoder_end(decoder)) != OK)
+    if (err == OK)
+        err = row_decoder_end(decoder);
+    if (err != OK)
         return FAULT(verifier, err, "%s", err == ERR_CORRUPT ? decoder->fault : "cannot be stored");
     if (decoder->digest != verifier->info.digest)
         return FAULT(verifier, ERR_CORRUPT, "has another digest in its trailer than in its rows");

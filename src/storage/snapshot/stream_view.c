@@ -46,8 +46,10 @@ enum err stream_view_add(void *view, const struct stream_row *row)
 
 static bool advance(struct state_cursor *cursor)
 {
-    if (cursor->rest.size == 0 && cursor->next_run < cursor->runs->n)
-        cursor->rest = cursor->runs->at[cursor->next_run++];
+    if (cursor->rest.size == 0 && cursor->next_run < cursor->runs->n) {
+        cursor->rest = cursor->runs->at[cursor->next_run];
+        cursor->next_run++;
+    }
     cursor->row.key.size = 0;
     return row_stream_next(&cursor->rest, &cursor->row);
 }
@@ -56,8 +58,12 @@ static bool advance(struct state_cursor *cursor)
  * `inclusive`.  An empty `key` lies after all rows with `inclusive`, and otherwise before them. */
 static bool advance_below(struct state_cursor *cursor, struct slice key, bool inclusive)
 {
-    return advance(cursor) &&
-           (key.size == 0 ? inclusive : slice_compare(cursor->row.key, key) < (int)inclusive);
+    if (!advance(cursor))
+        return false;
+    if (key.size == 0)
+        return inclusive;
+    int order = slice_compare(cursor->row.key, key);
+    return inclusive ? order <= 0 : order < 0;
 }
 
 /* Moves to the last row whose key is below `key`, or equal to `key` with `inclusive`.  If there is

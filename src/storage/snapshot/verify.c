@@ -35,6 +35,15 @@ static bool is(struct slice key, const char *name)
     return slice_equal(key, slice_text(name));
 }
 
+/* `out` is zeroed, so the copy needs no NUL of its own.  Returns false if `text` is too long. */
+static bool copy_text(struct slice text, char out[META_TEXT_MAX])
+{
+    if (text.size >= META_TEXT_MAX)
+        return false;
+    slice_copy(out, text);
+    return true;
+}
+
 /* Copies a row of the `meta` table into the verifier's field for it, and ignores unknown rows.
  * Returns false if the row is malformed. */
 static bool read_meta(struct verifier *verifier, struct slice key, struct slice text)
@@ -48,35 +57,41 @@ static bool read_meta(struct verifier *verifier, struct slice key, struct slice 
         return text_read_number(text, &info->revision);
     if (is(key, "keys"))
         return text_read_number(text, &info->keys);
-    if (is(key, "digest"))
-        return verifier->has_digest = text_read_id(text, &info->digest);
+    if (is(key, "digest")) {
+        verifier->has_digest = text_read_id(text, &info->digest);
+        return verifier->has_digest;
+    }
     if (is(key, META_DIGEST))
         return text_read_id(text, &verifier->meta_digest);
     if (is(key, "compacted"))
         return text_read_number(text, &verifier->compacted);
-    if (is(key, META_UNFINISHED_KEYS))
-        return verifier->is_unfinished = text_read_number(text, &verifier->unfinished_keys);
+    if (is(key, META_UNFINISHED_KEYS)) {
+        verifier->is_unfinished = text_read_number(text, &verifier->unfinished_keys);
+        return verifier->is_unfinished;
+    }
     if (is(key, META_UNFINISHED_DIGEST))
         return text_read_id(text, &verifier->unfinished_digest);
     if (is(key, META_LINEAGE))
         return text_read_id(text, &verifier->origin);
     if (is(key, "cluster")) {
         verifier->has_cluster = text_read_id(text, &verifier->cluster);
-        verifier->origin = verifier->origin != 0 ? verifier->origin : verifier->cluster;
+        if (verifier->origin == 0)
+            verifier->origin = verifier->cluster;
         return verifier->has_cluster;
     }
-    char *copy = is(key, "format")               ? verifier->format
-                 : is(key, META_CLUSTER_VERSION) ? verifier->cluster_version
-                                                 : NULL;
-    if (copy != NULL && text.size < META_TEXT_MAX)
-        slice_copy(copy, text);
-    return copy == NULL || text.size < META_TEXT_MAX;
+    if (is(key, "format"))
+        return copy_text(text, verifier->format);
+    if (is(key, META_CLUSTER_VERSION))
+        return copy_text(text, verifier->cluster_version);
+    return true;
 }
 
 static void count_row(struct verifier *verifier, const struct stream_row *row, const char *damage)
 {
-    verifier->keys += row->table == TABLE_KEYS;
-    verifier->damaged_rows += damage != NULL;
+    if (row->table == TABLE_KEYS)
+        verifier->keys++;
+    if (damage != NULL)
+        verifier->damaged_rows++;
     if (verifier->on_row != NULL)
         verifier->on_row(verifier->arg, row->table, row->key, damage);
 }
@@ -152,7 +167,8 @@ static void on_database(void *arg, struct slice name)
     scan->table = 0;
     while (scan->table < STATE_DATABASES && !is(name, state_table_names[scan->table]))
         scan->table++;
-    scan->n_tables += scan->table < STATE_DATABASES;
+    if (scan->table < STATE_DATABASES)
+        scan->n_tables++;
 }
 
 static bool proceed(void *arg)
@@ -190,6 +206,7 @@ enum err verify_pages(struct verifier *verifier, int fd)
         return FAULT(verifier, err, "cannot be read after its first %s: %s",
                      COUNTED(verifier->keys, "key"),
                      err == ERR_CORRUPT ? "a page is damaged or missing" : err_text(err));
+    /* If the file has all our databases, a missing row `format` is among the damaged rows. */
     if (verifier->format[0] == '\0' && verifier->damaged_rows > 0 &&
         scan.n_tables == STATE_DATABASES)
         return verifier_compare(verifier);
