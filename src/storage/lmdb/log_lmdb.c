@@ -174,7 +174,8 @@ static enum err log_rewrite(MDB_env *env, const char *path, uint64_t used_bytes,
     if (err != OK) {
         *shortage = lmdb_shortage(path);
         if (remove_copy(path) != 0)
-            log_warn("a broken copy could not be removed", "path=%s", path);
+            log_warn("cannot remove the incomplete copy of a failed defragmentation", "path=%s",
+                     path);
         return err;
     }
     files_move(&code, path, COPY_FILE, "data.mdb");

@@ -171,7 +171,8 @@ static enum err rewrite_state(struct incoming *in, struct task *task)
     }
     outgoing_free(out);
     if (err != OK && incoming_abort(in) != OK)
-        log_warn("a broken copy could not be removed", "path=%s", in->directory->path);
+        log_warn("cannot remove the incomplete copy of a failed defragmentation", "path=%s",
+                 in->directory->path);
     return err == OK ? incoming_verify(in, job) : err;
 }
 

@@ -230,7 +230,8 @@ enum err swap_recover(const char *path, bool has_state, const struct identity *i
         code = swap_clear(path);
     remove_outdated(&code, path, applied);
     if (code != 0)
-        return storage_fail_code(message, code, "clear an installed snapshot in", path);
+        return storage_fail_code(message, code,
+                                 "remove the leftovers of a snapshot's installation in", path);
     /* The entries between the state's applied index and the log's first entry are lost. */
     if (base > applied)
         return storage_fail(message, ERR_CORRUPT,

@@ -118,7 +118,8 @@ enum err state_stream_end(struct stream_reader *reader, enum err err)
     if (err != OK)
         return FAULT(verifier, err, "%s", err == ERR_CORRUPT ? decoder->fault : "cannot be stored");
     if (decoder->digest != verifier->info.digest)
-        return FAULT(verifier, ERR_CORRUPT, "has another digest in its trailer than in its rows");
+        return FAULT(verifier, ERR_CORRUPT,
+                     "has a digest in its trailer that differs from the one in its rows");
     describe(&verifier->info, &decoder->stream, decoder->space);
     return verifier_compare(verifier);
 }
