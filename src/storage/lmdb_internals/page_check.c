@@ -6,8 +6,10 @@
  * to that database's own tree.  Every other page may be referenced only once, by a tree or by the
  * free list. */
 #include "page_check.h"
+
 #include "../files.h"
 #include "../writer_thread.h"
+#include "lmdb_numbers.h"
 #include "page_format.h"
 
 #include <lmdb.h>
