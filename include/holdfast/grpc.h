@@ -1,8 +1,10 @@
-/* grpc.h - gRPC calls on the port of an HTTP server (see http_config).
+/* grpc.h - serves gRPC calls on the port of an HTTP server.  The grpc_ fields of struct http_config
+ * turn this on.
  *
- * A call reaches the server's handler as an ordinary request once its first message is complete;
- * that message is its body (but see grpc_starts_early).  It is answered with the functions below
- * instead of http_reply*.  None of them calls back before it returns. */
+ * A call reaches the server's handler as a struct http_request once its first message is complete,
+ * and that message is the request's body.  (`grpc_starts_early` in the configuration can let a call
+ * start without a message.)  The handler answers with the functions below instead of http_reply.
+ * These functions never invoke the handler's callbacks before they return. */
 #ifndef HOLDFAST_GRPC_H
 #define HOLDFAST_GRPC_H
 
@@ -27,36 +29,50 @@ enum grpc_code {
     GRPC_UNAUTHENTICATED = 16,
 };
 
-enum { GRPC_MESSAGE_MAX = INT32_MAX }; /* what clients and protobuf accept */
+/* gRPC clients and protobuf accept no message larger than this. */
+enum { GRPC_MESSAGE_MAX = INT32_MAX };
 
-/* NULL: the request is not a gRPC call. */
+/* Returns the HTTP/2 stream of a gRPC call, or NULL if the request is not a gRPC call. */
 struct h2_stream *grpc_stream_of(const struct http_request *request);
-const char *grpc_header(const struct h2_stream *stream, const char *name); /* or NULL */
+/* Returns the value of the call's header with this name, or NULL if there is none. */
+const char *grpc_header(const struct h2_stream *stream, const char *name);
 
-/* `ready`: input has arrived or ended, or the client has caught up.  `lost`: the client is gone;
- * grpc_finish must still be called.  Without events, the server's cancel callback reports that.
- * False: it is gone already. */
+/* Sets the callbacks of a streaming call.  `ready` runs when input has arrived or ended, or when a
+ * slow client has caught up.  `on_close` runs when the client is gone; the handler must still call
+ * grpc_finish.  For a call without these callbacks, the server reports a disconnect through
+ * `cancel` in its configuration.
+ *
+ * Returns false if the disconnect has already been reported. */
 bool grpc_listen(struct h2_stream *stream, const struct http_stream_events *events);
-void h2_stream_allow_pause(struct h2_stream *stream); /* see http_stream_allow_pause */
+/* Turns off the write timeout for this stream, so that the client may stop reading for any time. */
+void h2_stream_allow_pause(struct h2_stream *stream);
 
-/* The next message, the first included; valid until the caller returns to the event loop or calls
- * this again.  False: none is complete. */
+/* Sets `message` to the call's next message, beginning with the first.  Returns false if no further
+ * message is complete yet.  The bytes are valid until the caller returns to the event loop or calls
+ * this function again. */
 bool grpc_receive(struct h2_stream *stream, struct slice *message);
-bool grpc_input_ended(const struct h2_stream *stream); /* no more will arrive */
+/* Returns true if the client has finished sending.  Messages may still wait for grpc_receive. */
+bool grpc_input_ended(const struct h2_stream *stream);
 
-/* Queues a message of this size, which the caller writes to the returned buffer right away.  NULL:
- * it does not fit into buffered_max. */
+/* Queues a message of `size` bytes and returns its buffer, which the caller must fill immediately.
+ * Returns NULL if the call has ended, or if the message does not fit into the server's memory
+ * limit, `buffered_max`. */
 unsigned char *grpc_send(struct h2_stream *stream, size_t size);
-/* Whether this much fits into buffered_max now. */
+/* Returns true if `size` more bytes of output fit into the server's memory limit now. */
 bool grpc_fits(struct h2_stream *stream, size_t size);
-/* Queues the next piece of a message of `message_size` bytes, whether it fits or not, and takes the
- * reference.  No other message may be sent until that one is complete, but the call may finish.
- * False: the message would be longer than announced, or than GRPC_MESSAGE_MAX. */
+/* Queues the next piece of a message that has `message_size` bytes in all, and takes over the
+ * caller's reference to `piece`.  The memory limit is not checked.  Until the message is complete,
+ * the caller may end the call but must not send another message.
+ *
+ * Returns false if the pieces would exceed `message_size`, or if that size exceeds
+ * GRPC_MESSAGE_MAX. */
 bool grpc_send_piece(struct h2_stream *stream, uint64_t message_size, struct blob *piece);
-/* The send queue is full: wait for `ready` before sending more. */
+/* Returns true if too much output waits for the client.  The caller should then wait for the
+ * `ready` callback before it sends more. */
 bool grpc_is_behind(const struct h2_stream *stream);
 
-/* Ends the call after the queued messages.  The stream and its request are invalid afterwards. */
+/* Ends the call with this status, after the queued messages.  The stream and its request must not
+ * be used afterwards. */
 void grpc_finish(struct h2_stream *stream, enum grpc_code code, const char *message);
 
 #endif

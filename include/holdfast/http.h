@@ -1,11 +1,13 @@
 /* http.h - a strict HTTP server on top of evhttp.
  *
- * It checks requests and enforces limits and deadlines.  A handler gets only complete, unambiguous
- * requests within the limits, and answers each exactly once, immediately or later.
+ * The server checks requests and enforces limits and deadlines.  Its handler gets only complete,
+ * unambiguous requests within the limits.  The handler must answer each request exactly once,
+ * immediately or later.
  *
- * A server, its connections and its requests belong to the thread that runs its event base. Another
- * thread may read a pending request (method, path, target, query, headers, body) while the owner
- * does not touch it.  Create and free servers while no other thread runs one. */
+ * A server, its connections and its requests belong to the thread that runs its event base.
+ * Another thread may read an unanswered request (method, path, target, query, headers, body) while
+ * the owning thread does not touch the request.  Create and free servers only while no other thread
+ * runs a server. */
 #ifndef HOLDFAST_HTTP_H
 #define HOLDFAST_HTTP_H
 
@@ -30,205 +32,272 @@ enum http_method {
     HTTP_PUT = 1 << 2,
     HTTP_POST = 1 << 3,
     HTTP_DELETE = 1 << 4,
-    HTTP_OTHER = 1 << 5, /* OPTIONS, TRACE, CONNECT, PATCH: answer 405 */
+    HTTP_OTHER = 1 << 5, /* Any other method, such as OPTIONS, TRACE, CONNECT or PATCH. */
 };
 
-enum { HTTP_HEADERS_MAX = 32 }; /* that a handler may give to one response */
+enum { HTTP_HEADERS_MAX = 32 }; /* A handler may give at most this many headers to one response. */
 struct http_header {
-    const char *name, *value; /* copied by http_reply; no CR, LF or NUL in them (ASSERT) */
+    /* The reply functions copy both strings.  Neither may contain CR or LF. */
+    const char *name, *value;
 };
 
-/* Called from the event loop for a request that has been pending for evict_after_ms or longer.  If
- * the client has disconnected, true closes the connection.  If its connection is needed for others,
- * true promises a response soon, of whatever kind. */
+/* The server calls this function, from the event loop, when it wants to abandon a request that the
+ * handler has not answered yet.  For HTTP/1, it does so only after the request has waited for
+ * `evict_after_ms`.
+ *
+ * HTTP_HUNG_UP means that the client has disconnected.  Return true to let the server close the
+ * connection.  HTTP_CONNECTION_NEEDED means that the server is at its connection limit.  Return
+ * true to promise a response soon, even if it is an error.  In both cases the handler must still
+ * reply. */
 enum http_cancel_reason { HTTP_HUNG_UP, HTTP_CONNECTION_NEEDED };
 typedef bool http_cancel_fn(void *arg, struct http_request *request, enum http_cancel_reason why);
 
 struct http_config {
-    const char *address; /* host:port; host may be a name, an IPv4 address or [IPv6] */
-    /* If not NULL, listens on that server's port instead of `address`; the kernel distributes the
-     * connections. */
+    /* Where to listen: one host:port, or several separated by commas.  A host may be a name, an
+     * IPv4 address, or an IPv6 address in brackets. */
+    const char *address;
+    /* If `port_owner` is not NULL, the new server ignores `address` and listens on the same port as
+     * that server.  The kernel distributes new connections among the servers. */
     const struct http_server *port_owner;
-    size_t headers_max, body_max; /* bytes; the request line has a limit of its own */
-    uint32_t connections_max;   /* at this limit idle connections are closed, or accepting pauses */
-    uint32_t evict_after_ms;    /* a connection idle for this long may be closed at a limit */
-    size_t buffered_max;        /* total bytes of large bodies and unsent large responses */
-    struct budget *byte_budget; /* of that size, if servers share it; or NULL */
-    uint32_t headers_timeout_ms; /* from the first byte of a request to the end of its headers */
-    uint32_t body_timeout_ms;    /* from there to the end of its body */
-    uint32_t idle_timeout_ms;    /* between the requests of a connection */
-    uint32_t write_timeout_ms;   /* a client that reads nothing for this long is disconnected */
-    int priority;                /* libevent priority of its connections */
-    /* The raft port: a connection is a stranger until http_request_trust.  A stranger has the
-     * lowest priority and a budget of time, and is closed after its first response.  On other
-     * ports a connection is a stranger only during its TLS handshake. */
+    /* The size limits of a request's headers and body, in bytes.  The request line has a separate,
+     * fixed limit. */
+    size_t headers_max, body_max;
+    /* At this number of connections, the server stops accepting and closes idle connections. */
+    uint32_t connections_max;
+    /* When the server reaches a limit, it may close connections that have been idle for this
+     * long. */
+    uint32_t evict_after_ms;
+    /* The limit on the total bytes of large request bodies and large unsent responses. */
+    size_t buffered_max;
+    /* Servers that share `buffered_max` pass the same budget here.  With NULL, the server has a
+     * budget of its own. */
+    struct budget *byte_budget;
+    /* The time allowed from the first byte of a request to the end of its headers. */
+    uint32_t headers_timeout_ms;
+    /* The time allowed from the end of a request's headers to the end of its body. */
+    uint32_t body_timeout_ms;
+    uint32_t idle_timeout_ms; /* The time allowed between two requests of a connection. */
+    /* A client that reads nothing of its response for this long is disconnected. */
+    uint32_t write_timeout_ms;
+    int priority; /* The libevent priority at which the server's connections are served. */
+    /* Set this for the raft port, which is meant only for cluster members.  Each connection then
+     * counts as a stranger, meaning an unverified sender, until the handler calls
+     * http_request_trust.  Strangers are read at the lowest priority, share a small part of the
+     * loop's time, and are closed after their first response.  On other ports, a connection is a
+     * stranger only during its TLS handshake. */
     bool members_only;
-    bool large_io;              /* peer connections: 1 MiB reads and writes */
-    const char *grpc_too_large; /* if not NULL, gRPC is served too (grpc.h), and this is the error
-                                   text for a message above grpc_message_max */
+    /* Set this for connections between nodes, to read and write up to 1 MiB at a time instead of 64
+     * KiB. */
+    bool large_io;
+    /* The error text for a gRPC message that exceeds `grpc_message_max`.  If the text is NULL, the
+     * server serves neither gRPC (grpc.h) nor HTTP/2. */
+    const char *grpc_too_large;
     size_t grpc_message_max;
-    /* Whether a call with these headers reaches the handler before its first message; or NULL. */
+    /* Normally a gRPC call reaches the handler when its first message is complete.  If this
+     * optional function returns true for a call, the handler gets the call as soon as its headers
+     * have arrived. */
     bool (*grpc_starts_early)(const struct h2_stream *stream);
-    /* If not NULL, the server is for clients: connections and buffered bytes are shared fairly
-     * between them (budget.h), and limits that are reached are recorded (overload.h).  Returns the
-     * client that a new connection belongs to; `arg` is the handler's. */
+    /* Maps the IP address of a new connection to a client number for budget.h.  `arg` is the
+     * handler's argument.  If this function is set, the server shares connections and buffered
+     * bytes fairly between clients, and records each limit that it reaches (overload.h).  Leave it
+     * NULL on the raft port. */
     uint64_t (*client_of)(void *arg, const char *address);
-    http_cancel_fn *cancel; /* or NULL */
-    /* Adds headers to the errors that the server itself reports: fills at most `max` elements and
-     * returns their number.  The strings are valid until the next call.  Or NULL. */
+    /* If `cancel` is NULL, the server waits for the handler's response in any case. */
+    http_cancel_fn *cancel;
+    /* This optional function supplies extra headers for the errors that the server reports without
+     * the handler.  It fills at most `max` elements of `out` and returns their number.  The strings
+     * must stay valid until its next call. */
     size_t (*error_headers)(void *arg, bool secure, struct http_header *out, size_t max);
-    struct tls *tls; /* NULL: plain.  The handshake has headers_timeout_ms */
+    /* With NULL, the server speaks plain HTTP.  A TLS handshake must finish within
+     * `headers_timeout_ms`. */
+    struct tls *tls;
 };
 
 /* Writes a connection's output to its socket immediately, instead of in the next loop iteration.
- * EV_WRITE must be disabled; it is enabled if something is left.  No other function writes to a
- * socket directly. */
+ * Call it with EV_WRITE disabled.  If some output remains, it enables EV_WRITE so that libevent
+ * sends the rest. */
 void http_write_now(struct bufferevent *bev);
-/* Appends a blob and takes its reference.  A large blob is not copied. */
+/* Appends a blob to `out`, and takes over the caller's reference.  A large blob is not copied. */
 void http_add_blob(struct evbuffer *out, struct blob *blob);
 
 typedef void http_handler_fn(void *arg, struct http_request *request);
-/* Writes the JSON body, at most `size` bytes, of an error that the server itself reports (400, 408,
- * 411, 413, 414, 431 ...).  Returns its size. */
+/* Formats the JSON body of an error that the server reports without the handler, such as 400, 408
+ * or 413.  It writes at most `size` bytes to `out`, and returns their number. */
 typedef size_t http_error_body_fn(void *arg, int status, const char *code, const char *message,
                                   char *out, size_t size);
 
 enum { HTTP_MESSAGE_MAX = 512 };
 
-/* Listens immediately.  ERR_NOT_FOUND: the address does not resolve, or this machine does not
- * have it; ERR_LOCKED: it is in use; else ERR_IO.  Details go to `message` (HTTP_MESSAGE_MAX). */
+/* Creates a server, which listens immediately.  Returns ERR_NOT_FOUND if the address does not
+ * resolve or does not belong to this machine, ERR_LOCKED if the address is in use, and ERR_IO for
+ * other failures.  On failure, `message` (HTTP_MESSAGE_MAX bytes) describes the problem. */
 MUST_CHECK enum err http_server_new(struct event_base *base, const struct http_config *config,
                                     http_handler_fn *handler, http_error_body_fn *error_body,
                                     void *arg, struct http_server **out, char *message);
-/* Returns what http_server_new would for this address, but does not listen: a client that connected
- * in the meantime would be reset. */
+/* Tests whether http_server_new could bind this address, and returns the same errors.  The test
+ * never listens, because a client that connected to the short-lived socket would be reset. */
 MUST_CHECK enum err http_check_address(const char *address, char *message);
-/* The actual port if the configured one was 0. */
+/* Returns the port that the server listens on.  If the configured port was 0, the kernel chose
+ * it. */
 uint16_t http_server_port(const struct http_server *server);
-/* Pauses accepting; clients wait in the listen backlog. */
+/* Stops accepting until http_server_resume.  Meanwhile new clients wait in the listen backlog. */
 void http_server_pause(struct http_server *server);
 void http_server_resume(struct http_server *server);
-/* Stops accepting; open connections are closed after their current response. */
+/* Stops accepting for good.  Idle connections close now, and the others after their current
+ * response. */
 void http_server_stop(struct http_server *server);
-void http_server_free(struct http_server *server); /* closes all connections */
+/* Closes all connections immediately and frees the server, which may be NULL. */
+void http_server_free(struct http_server *server);
 
 struct http_stats {
     uint64_t connections_open, connections_total;
-    uint64_t connections_refused; /* how often accepting paused */
-    uint64_t connections_evicted; /* closed at a limit, for others */
-    uint64_t bytes_buffered;      /* of buffered_max */
+    /* Counts how often the server had to pause accepting, not how many clients had to wait. */
+    uint64_t connections_refused;
+    /* Counts the connections that were closed at a limit, to make room for other clients. */
+    uint64_t connections_evicted;
+    uint64_t bytes_buffered; /* The bytes that currently count against the limit `buffered_max`. */
     uint64_t requests, rejected_requests, timeouts, bytes_in, bytes_out;
 };
 void http_server_stats(const struct http_server *server, struct http_stats *out);
 
-/* ---- one request; its slices and strings are valid until the reply */
+/* ---- Reading a request.  The returned slices and strings are valid until the reply. */
 
 enum http_method http_request_method(const struct http_request *request);
-/* Percent-decoded bytes of the path, without query; begins with '/'.  May hold any byte. */
+/* Returns the percent-decoded path, without the query.  The path begins with '/', and may contain
+ * any byte, including NUL. */
 struct slice http_request_path(const struct http_request *request);
-/* The path and query as received, for redirects. */
+/* Returns the path and the query exactly as the client sent them, for use in redirects. */
 struct slice http_request_target(const struct http_request *request);
 struct slice http_request_body(struct http_request *request);
-/* A header's value or NULL.  Names are case-insensitive. */
+/* Returns the value of the first header with this name, ignoring case, or NULL if there is none. */
 const char *http_request_header(const struct http_request *request, const char *name);
-/* The value of the first cookie with this name; false: there is none. */
+/* Sets `value` to the first cookie with this name.  Returns false if there is no such cookie. */
 bool http_request_cookie(const struct http_request *request, const char *name, struct slice *value);
-/* The Host header, or else HTTP/2's :authority; or NULL. */
+/* Returns the Host header, or else the :authority of HTTP/2.  Returns NULL if both are missing. */
 const char *http_request_host(const struct http_request *request);
-bool http_request_is_secure(const struct http_request *request); /* it arrived through TLS */
-/* The common name in the client's verified certificate, or NULL: it has none. */
+/* Returns true if the request arrived through TLS. */
+bool http_request_is_secure(const struct http_request *request);
+/* Returns the common name in the client's verified certificate.  Returns NULL if the client has no
+ * such certificate, or if the connection has ended. */
 const char *http_request_certificate(const struct http_request *request);
-/* Whether the client's certificate names this host.  True for connections without certificates:
- * plain ones, and those made with a cluster key. */
+/* Returns true if the client's certificate is valid for `host`.  Plain connections and connections
+ * made with the shared cluster key have no certificate to check, so they always pass.  Returns
+ * false if the connection has ended. */
 bool http_request_matches_host(const struct http_request *request, const char *host);
-/* The client's IP address as text, "" if the connection has ended. */
+/* http_request_peer copies the client's IP address, as text, to a buffer of this size.  It works
+ * even after the connection has ended. */
 enum { HTTP_PEER_MAX = 64 };
 void http_request_peer(const struct http_request *request, char out[HTTP_PEER_MAX]);
-/* A decoded query parameter; false if absent.  `?flag` without '=' gives size 0.  Requests
- * with a repeated parameter are refused, unless it is `exclude`. */
+/* Sets `value` to a decoded query parameter, or returns false if the parameter is absent.  A
+ * parameter without '=', as in `?flag`, has an empty value.  The server refuses requests that
+ * repeat a parameter, except for `exclude`; use http_request_query_has to look for one of its
+ * values. */
 bool http_request_query(const struct http_request *request, const char *name, struct slice *value);
 bool http_request_query_has(const struct http_request *request, const char *name,
                             const char *value);
-/* The name of a query parameter that is not in `known` (NULL-terminated), or NULL. */
+/* Returns the name of a query parameter that is not in the NULL-terminated list `known`.  Returns
+ * NULL if all parameters are known. */
 const char *http_request_unknown_query(const struct http_request *request,
                                        const char *const *known);
 
-/* Answers and frees a request.  `body` is copied; a HEAD request gets only the headers. */
+/* Answers a request and frees it.  `body` is copied.  A HEAD request gets only the headers. */
 void http_reply(struct http_request *request, int status, const char *content_type,
                 const struct http_header *headers, size_t n_headers, struct slice body);
 
-/* A response with status 200 whose body is sent in parts, so that only a little of it is in memory.
- * The sender calls http_stream_send until that returns false, and continues after `ready`. */
+/* A stream is a response with status 200 whose body is sent in parts, so that only a little of the
+ * body is in memory.  The sender calls http_stream_send until it returns false, and continues when
+ * the `ready` callback runs. */
 struct http_stream;
 struct http_stream_events {
-    void (*ready)(void *arg);    /* a lagging client has caught up */
-    void (*on_close)(void *arg); /* the connection has ended, and the stream is invalid */
+    /* Called when a slow client has caught up, so that the sender may continue. */
+    void (*ready)(void *arg);
+    /* Called when the connection has ended.  The stream must not be used afterwards. */
+    void (*on_close)(void *arg);
     void *arg;
 };
 enum {
-    HTTP_STREAM_LIVE = 0, /* as a size: unknown.  Chunked; for HTTP/1.0, ended by closing */
-    HTTP_STREAM_PART = 256 * 1024, /* the best part size if the size is known; two are in memory */
+    /* Pass this as the size of a stream whose length is unknown.  The body is then sent in chunks.
+     * HTTP/1.0 has no chunks, so there the body ends when the connection closes. */
+    HTTP_STREAM_LIVE = 0,
+    /* The best size for the parts of a stream of known length.  About two parts are in memory at a
+     * time. */
+    HTTP_STREAM_PART = 256 * 1024,
 };
-/* Sends the head.  NULL: the connection has ended; `on_close` is not called.  Not for HEAD. */
+/* Answers a request with a stream of `size` bytes, and sends the status line and headers.  Returns
+ * NULL, without calling `on_close`, if the connection has already ended.  The request must not be a
+ * HEAD. */
 struct http_stream *http_reply_stream(struct http_request *request, const char *content_type,
                                       const struct http_header *headers, size_t n_headers,
                                       uint64_t size, const struct http_stream_events *events);
-/* Whether this much may be sent now; if not, try again a little later.  See http_reply_fits. */
+/* Returns true if `size` more bytes fit into the server's memory limit, `buffered_max`.  If they do
+ * not fit, try again a little later. */
 bool http_stream_fits(struct http_stream *stream, size_t size);
-/* Sends a non-empty blob and takes its reference.  False: the client is lagging. */
+/* Sends a non-empty blob and takes over the caller's reference.  Returns false if too much output
+ * is now waiting for the client; the sender must then wait for the `ready` callback. */
 bool http_stream_send(struct http_stream *stream, struct blob *bytes);
-/* Ends the response and frees the stream.  If less than the announced size was sent, closes the
- * connection, so that the client notices. */
+/* Ends the response and frees the stream.  If fewer bytes were sent than announced, the connection
+ * is closed (or the HTTP/2 stream is reset), so that the client notices. */
 void http_stream_end(struct http_stream *stream);
-/* The client may stop reading for any time, until its connection or its memory is needed. */
+/* Turns off the write timeout for this stream, so that the client may stop reading for any time.
+ * The server may still close the connection when it reaches its limit on connections or memory. */
 void http_stream_allow_pause(struct http_stream *stream);
-void http_stream_abort(struct http_stream *stream); /* the same, but it always closes */
+/* Frees the stream and closes its connection (or resets its HTTP/2 stream), so that the client sees
+ * an incomplete response. */
+void http_stream_abort(struct http_stream *stream);
 
-/* Takes a connection over from HTTP: answers 101, followed by `first`.  From then on the handler
- * gets all input. */
+/* A tunnel is a connection that has switched from HTTP to another protocol with status 101.  The
+ * handler gets all further input as raw bytes. */
 struct http_tunnel;
 struct http_tunnel_events {
-    /* Removes what it can use from `input`, and must limit what it leaves there.  False closes the
-     * connection. */
+    /* Called when bytes arrive.  The callback removes what it can use from `input`, and must limit
+     * how much it leaves there.  It returns false to close the connection. */
     bool (*input)(void *arg, struct evbuffer *input);
-    /* The connection has ended, and the tunnel is invalid. */
+    /* Called when the connection has ended.  The tunnel must not be used afterwards. */
     void (*on_close)(void *arg);
     void *arg;
-    void (*on_written)(struct bufferevent *bev, void *arg); /* the output is empty; may be NULL */
+    /* This optional callback runs when all queued output has been written to the socket. */
+    void (*on_written)(struct bufferevent *bev, void *arg);
 };
-/* NULL: the connection has ended already; `on_close` is not called. */
+/* Answers a request with status 101, followed by the bytes of `first`, and turns its connection
+ * into a tunnel.  Returns NULL, without calling `on_close`, if the connection has already ended. */
 struct http_tunnel *http_reply_tunnel(struct http_request *request,
                                       const struct http_header *headers, size_t n_headers,
                                       struct slice first, const struct http_tunnel_events *events);
-/* For writing, with http_write_now.  Valid as long as the tunnel. */
+/* Returns the tunnel's bufferevent, which is valid as long as the tunnel.  To send, append to its
+ * output and call http_write_now. */
 struct bufferevent *http_tunnel_connection(struct http_tunnel *tunnel);
-/* Closes the connection; `on_close` is called. */
+/* Closes the tunnel's connection, and calls the `on_close` callback before it returns. */
 void http_tunnel_close(struct http_tunnel *tunnel);
 
-/* Whether a response body of this size fits into buffered_max; idle connections that hold large
- * bodies are closed if necessary.  False: the connection will be closed after its response.
- * http_reply does not check this itself. */
+/* Returns true if a response body of `size` bytes fits into the memory limit `buffered_max`.  To
+ * make room, it may close idle connections that hold large buffers.  If it returns false, the
+ * request's connection will be closed after its response.  http_reply does not check the limit
+ * itself. */
 bool http_reply_fits(struct http_request *request, size_t size);
-/* What config.client_of returned for the request's address. */
+/* Returns the client number that `client_of` in the configuration gave to the request's IP
+ * address. */
 uint64_t http_request_address_client(const struct http_request *request);
-/* From now on the request's connection counts against this identity (budget.h), if it is one. */
+/* Counts the request's connection and buffers against the authenticated `client` from now on,
+ * instead of against its IP address (budget.h).  Does nothing if `client` is anonymous. */
 void http_request_set_client(struct http_request *request, uint64_t client);
-/* Marks the connection as a cluster member's: it is no longer a stranger, limits of memory do not
- * apply, and it is the last to be closed for others. */
+/* Marks the request's connection as belonging to a cluster member.  From now on the connection is
+ * read at normal priority and is exempt from the memory limit.  At the connection limit, it is
+ * closed only after the idle connections of other senders. */
 void http_request_trust(struct http_request *request);
 
-/* A pointer for the handler's own use while the request is pending. */
+/* Stores a pointer for the handler's own use until the request is answered. */
 void http_request_set_user(struct http_request *request, void *user);
 void *http_request_user(const struct http_request *request);
 
-/* event_new that cannot fail.  0 is the highest priority; an event with PRIORITY_LOWEST runs after
- * the socket events of the same poll. */
+/* http_event_new works like event_new, but also sets a priority, and ends the process if memory
+ * runs out.  Priority 0 is the highest.  An event with PRIORITY_LOWEST runs after the socket events
+ * of the same poll. */
 enum { PRIORITY_LOWEST = -1 };
 struct event *http_event_new(struct event_base *base, int priority, int fd, short what,
                              void (*callback)(int, short, void *), void *arg);
 
-/* Sends libevent's own messages to the log, instead of standard error.  http_server_new does too.
- */
+/* Sends libevent's own messages to our log instead of standard error.  http_server_new calls this
+ * function, too. */
 void http_capture_libevent_log(void);
 
 #endif

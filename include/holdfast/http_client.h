@@ -1,4 +1,4 @@
-/* http_client.h - one request to another node, on a connection of its own. */
+/* http_client.h - sends one HTTP request to another node, on a new connection. */
 #ifndef HOLDFAST_HTTP_CLIENT_H
 #define HOLDFAST_HTTP_CLIENT_H
 
@@ -12,63 +12,81 @@ struct tls;
 
 struct socket_address {
     struct sockaddr_storage storage;
-    socklen_t size; /* 0: none */
+    socklen_t size; /* A size of 0 means that the struct holds no address. */
 };
 
-/* The outcome of the last connection to the same host; zero if there was none.  An address that
- * worked is tried first, before the name is resolved.  One that accepted the connection but was of
- * no use is tried last. */
+/* Tells the client which IP address the previous connection to the same host used, and whether that
+ * connection was useful.  An address that worked is tried first, before the name is resolved.  An
+ * address that accepted the connection but did not work is tried last.  Leave the struct zeroed if
+ * there was no previous connection. */
 struct http_client_hint {
     struct socket_address remote;
     bool worked;
 };
 
 struct http_client_request {
-    const char *address; /* host:port; all addresses of the host are tried */
+    const char *address; /* The server, as host:port.  All IP addresses of the host are tried. */
     struct http_client_hint hint;
-    struct tls *tls; /* NULL: plain HTTP.  Optional TLS falls back to that if the server has none */
-    unsigned key;    /* as for tls_connect */
-    bool any_host;   /* the caller checks the certificate, with tls_matches_host */
-    /* Otherwise both sides send small packets, which also pass a link with a wrong MTU. */
+    /* With NULL, the client uses plain HTTP.  If the settings make TLS optional, the client falls
+     * back to plain HTTP when the server has no TLS. */
+    struct tls *tls;
+    unsigned key; /* The index of the cluster key to use for TLS, modulo the number of keys. */
+    /* True to accept a certificate for any host name.  The caller must then check the name with
+     * tls_matches_host. */
+    bool any_host;
+    /* True to use TCP segments of the normal size.  If false, both sides send segments of at most
+     * 536 bytes, which also pass a link whose MTU is misconfigured. */
     bool full_segments;
     const char *method, *path;
-    const char *headers; /* lines that end in CRLF, or "" */
+    const char *headers; /* Extra header lines, each ending in CRLF, or "" if there are none. */
     struct slice body;
-    size_t response_max; /* bytes of the body */
-    size_t upgrade_size; /* bytes of the new protocol to await after status 101, as its body */
-    uint32_t connect_timeout_ms;  /* for TCP, to each address; the resolver has its own timeouts */
-    uint32_t response_timeout_ms; /* for the TLS handshake, and for each part of the response */
+    size_t response_max; /* A response whose body has more bytes than this counts as a failure. */
+    /* After status 101, the client waits for this many bytes of the new protocol and returns them
+     * as the body.  With 0, status 101 counts as a failure. */
+    size_t upgrade_size;
+    /* The time allowed for the TCP connect to each IP address.  The name lookup has the resolver's
+     * own timeouts. */
+    uint32_t connect_timeout_ms;
+    /* The time allowed for the TLS handshake, and then for each wait for more of the response. */
+    uint32_t response_timeout_ms;
 };
 
 enum http_client_failure {
     HTTP_CLIENT_OK,
     HTTP_CLIENT_RESOLVE,
     HTTP_CLIENT_CONNECT,
-    HTTP_CLIENT_HANDSHAKE, /* TLS's was not completed */
-    HTTP_CLIENT_UNTRUSTED, /* one side rejected the other's certificate or key */
-    HTTP_CLIENT_RESPONSE,  /* none, or an invalid one */
+    /* The TLS handshake timed out, or the connection ended during the handshake. */
+    HTTP_CLIENT_HANDSHAKE,
+    HTTP_CLIENT_UNTRUSTED, /* One side rejected the other side's certificate or key. */
+    HTTP_CLIENT_RESPONSE,  /* No response arrived, or the response was invalid. */
 };
 
-/* Valid during the callback.  After a failure only the first three members are set. */
+/* The result of a request, valid only during the callback.  After a failure, only `failure`, `why`
+ * and `remote` are set. */
 struct http_client_response {
     enum http_client_failure failure;
-    char why[256];                /* the step that failed, and the reason */
-    struct socket_address remote; /* that accepted the connection, if any */
+    char why[256]; /* After a failure, names the step that failed and the reason. */
+    /* The IP address that accepted the TCP connection.  Its size is 0 if no address did. */
+    struct socket_address remote;
     int status;
-    const char *head; /* the status line and the headers, without the last CRLF */
+    const char *head; /* The status line and the headers as one string, without the final CRLF. */
     struct blob *body;
-    struct bufferevent *connection; /* with status 101 the callback owns it */
+    /* With status 101, the callback takes ownership of the connection.  Otherwise the client closes
+     * it. */
+    struct bufferevent *connection;
 };
 
 typedef void http_client_fn(void *arg, const struct http_client_response *response);
 
-/* Calls `done` once, from the loop; the client is freed then.  Copies what it needs. */
+/* Starts a request.  Calls `done` exactly once, from the event loop, and then frees the client.
+ * The strings and the body of `request` are copied. */
 struct http_client *http_client_start(struct event_base *base,
                                       const struct http_client_request *request,
                                       http_client_fn *done, void *arg);
-/* Whether the TCP connection is established.  The client must not have called back yet. */
+/* Returns true if the TCP connection is established.  Call it only before the `done` callback has
+ * run. */
 bool http_client_is_connected(const struct http_client *client);
-/* Frees a client that has not called back yet.  NULL is fine. */
+/* Stops and frees a client whose callback has not run yet.  Does nothing if `client` is NULL. */
 void http_client_cancel(struct http_client *client);
 
 #endif

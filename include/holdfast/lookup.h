@@ -1,4 +1,5 @@
-/* lookup.h - runs a blocking name lookup on a thread of its own, and reports on the event loop. */
+/* lookup.h - runs a blocking name lookup on a thread of its own, and reports the result on the
+ * event loop. */
 #ifndef HOLDFAST_LOOKUP_H
 #define HOLDFAST_LOOKUP_H
 
@@ -7,18 +8,23 @@
 struct event_base;
 struct lookup;
 
-enum { LOOKUPS_MAX = 128 }; /* in the process, including cancelled ones that have not returned */
+/* The most lookups that may run at once in the process.  A cancelled lookup counts until its thread
+ * has finished. */
+enum { LOOKUPS_MAX = 128 };
 
-/* `query` is plain data that holds the question and has space for the answer. */
+/* Performs the blocking lookup, on the lookup's thread.  `query` is a struct of the caller's that
+ * holds the question and has room for the answer.  It is copied with memcpy, so it must not point
+ * to other memory. */
 typedef void lookup_run_fn(void *query);
 typedef void lookup_done_fn(void *arg, const void *query);
 
-/* Copies the `size` bytes of `query`, calls `run` with the copy on a new thread, and then `done`
- * from the loop; the lookup is freed then.  NULL: there are too many lookups, threads or
- * descriptors. */
+/* Copies the `size` bytes of `query`, and calls `run` with the copy on a new thread.  Afterwards it
+ * calls `done` with the copy from the event loop, and frees the lookup.  Returns NULL if the
+ * process has too many lookups, threads or file descriptors. */
 struct lookup *lookup_start(struct event_base *base, lookup_run_fn *run, const void *query,
                             size_t size, lookup_done_fn *done, void *arg);
-/* For a lookup that has not called back yet.  Does not wait for the thread.  NULL is fine. */
+/* Cancels a lookup whose `done` callback has not run yet, without waiting for its thread.  Does
+ * nothing if `lookup` is NULL. */
 void lookup_cancel(struct lookup *lookup);
 
 #endif

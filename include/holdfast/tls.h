@@ -1,8 +1,9 @@
-/* tls.h - TLS for a port, or for the links between nodes.
+/* tls.h - TLS for a client port, or for the links between nodes.
  *
- * A `struct tls` holds the settings: files with certificates, or with a cluster key.  It makes
- * bufferevents, and reads the files again without disturbing open connections.  Any thread may use
- * it; a connection belongs to the thread of its event base. */
+ * A `struct tls` holds the settings loaded from files: either certificates, or a cluster key, which
+ * is a secret that all nodes share.  It creates TLS bufferevents, and can reload the files without
+ * disturbing open connections.  Any thread may use a `struct tls`.  Each connection belongs to the
+ * thread of its event base. */
 #ifndef HOLDFAST_TLS_H
 #define HOLDFAST_TLS_H
 
@@ -18,104 +19,132 @@ struct event_base;
 
 /* The lowest version of TLS that clients may use.  Nodes always use TLS 1.3 with each other. */
 enum tls_min_version {
-    TLS_MIN_SYSTEM, /* MinProtocol of openssl.cnf, but at least 1.2 */
+    TLS_MIN_SYSTEM, /* Use MinProtocol from the system's openssl.cnf, but at least TLS 1.2. */
     TLS_MIN_1_2,
     TLS_MIN_1_3,
 };
 
-/* Paths of files; NULL or "": none.  Everything is PEM. */
+/* The settings for tls_new.  Each string is the path of a file, or NULL or "" if that file is not
+ * used.  Certificates and private keys are in PEM format. */
 struct tls_files {
-    const char *certificate; /* followed by its intermediate certificates */
+    /* This file holds our certificate, followed by its intermediate certificates. */
+    const char *certificate;
     const char *key;
-    const char *ca;          /* certificates of the other side must be issued by one of these */
-    const char *crl;         /* revoked ones */
-    const char *cluster_key; /* replaces certificates: a file with one or two shared keys, both
-                              * accepted */
-    bool required;           /* require a client certificate; otherwise it is optional */
-    bool both;               /* also makes connections, and presents its own certificate there */
-    bool optional;           /* plain connections are allowed, too; see tls_is_optional */
+    /* The other side's certificate must be issued by one of the authorities in this file. */
+    const char *ca;
+    const char *crl; /* This file lists the revoked certificates. */
+    /* If this file is set, it replaces all certificates.  It holds one or two shared keys, and both
+     * keys are accepted. */
+    const char *cluster_key;
+    bool required; /* True if each client must present a certificate. */
+    /* True if the settings are for links between nodes: they serve both accepted and outgoing
+     * connections, and both sides present a certificate. */
+    bool both;
+    bool optional; /* True if plain connections are allowed, too. */
     enum tls_min_version min_version;
 };
 
 struct tls;
 
-/* NULL with a message in `why` (WHY_MAX bytes of values.h). */
+/* Loads the files.  On failure, returns NULL and writes the reason to `why`, which must have
+ * WHY_MAX bytes (values.h). */
 struct tls *tls_new(const struct tls_files *files, char *why);
-void tls_free(struct tls *tls); /* NULL is fine; connections may outlive it */
+/* Frees the settings, which may be NULL.  Connections made from them stay usable. */
+void tls_free(struct tls *tls);
 
 enum tls_reload {
-    TLS_SAME,     /* the files have not changed */
-    TLS_RELOADED, /* new connections use the new files */
-    TLS_KEPT,     /* the files are not usable, for the reason in `why`; the old ones stay in use */
+    TLS_SAME, /* Nothing was reloaded, because the files have not changed or are still changing. */
+    TLS_RELOADED, /* The files were reloaded, and new connections use them. */
+    /* The new files are unusable, for the reason in `why`.  The old settings stay in use. */
+    TLS_KEPT,
 };
-/* With `now`, rereads the files unconditionally.  Otherwise, changed files are read one call after
- * the change is noticed, since several may be replaced one by one. */
+/* Reloads the files if they have changed, or in any case if `now` is set.  Call it periodically.  A
+ * change is loaded only when two calls in a row see the same files, because a certificate and its
+ * key may be replaced one after the other. */
 enum tls_reload tls_reload(struct tls *tls, bool now, char *why);
-/* The earliest expiry in the certificate chain, in seconds since 1970; 0: no certificate. */
+/* Returns the earliest expiry time in our own certificate chain, in seconds since 1970.  Returns 0
+ * if the settings use a cluster key. */
 int64_t tls_expires(const struct tls *tls);
-/* Changes whenever new files are loaded. */
+/* Returns a number that increases each time the files are loaded. */
 unsigned tls_version(const struct tls *tls);
-/* Whether a server also accepts plain HTTP, and a client falls back to it if the other side has no
- * TLS.  It never changes.  False for NULL. */
+/* Returns true if a server with these settings also accepts plain HTTP, and a client falls back to
+ * plain HTTP when the other side has no TLS.  A reload never changes the answer.  Returns false if
+ * `tls` is NULL. */
 bool tls_is_optional(const struct tls *tls);
 
-/* ---- connections; never NULL, and never plain */
+/* ---- Creating connections.  tls_accept and tls_connect never return NULL. */
 
-/* For a socket that evhttp accepts: the server's side.  The caller keeps EV_READ disabled, and
- * reads with tls_read, which also performs the handshake. */
+/* Creates the server's side of a TLS connection.  The caller sets the socket afterwards, keeps
+ * EV_READ disabled, and reads with tls_read, which also performs the handshake. */
 struct bufferevent *tls_accept(struct tls *tls, struct event_base *base);
-/* The client's side, for settings with `both` or a cluster key.  The other side's certificate must
- * name `host`, a name or an IP address; NULL: the caller checks with tls_matches_host.  `key` is
- * the index of the cluster key to use, taken modulo their number.  `options` as for
- * bufferevent_socket_new. */
+/* Creates the client's side of a TLS connection.  The settings must have `both` or a cluster key.
+ *
+ * The other side's certificate must be valid for `host`, which is a name or an IP address.  If
+ * `host` is NULL, the caller must check the certificate later with tls_matches_host.  `key` is the
+ * index of the cluster key to use, modulo the number of keys.  `options` are libevent's BEV_OPT_
+ * flags. */
 struct bufferevent *tls_connect(struct tls *tls, struct event_base *base, const char *host,
                                 unsigned key, int options);
-/* The number of cluster keys; with certificates 1.  The other side may not have the first key
- * yet. */
+/* Returns the number of cluster keys, or 1 if the settings use certificates.  While keys are being
+ * rotated, the other side may know only one of them, so a client should try each. */
 unsigned tls_keys(struct tls *tls);
-/* Whether this side's certificate names the host; with a cluster key, always. */
+/* Returns true if our own certificate is valid for `host`.  Always returns true with a cluster
+ * key. */
 bool tls_own_matches_host(struct tls *tls, const char *host);
 
-/* The functions below may be called with a plain bufferevent: it is open, has no certificate ... */
+/* Returns true if the bufferevent uses TLS.  This function and the following ones, up to
+ * tls_explain_error, also accept a plain bufferevent. */
 bool tls_is_secure(struct bufferevent *bev);
-bool tls_is_open(struct bufferevent *bev); /* the handshake is done */
-/* Whether the other side would be accepted again with the files now in use. */
+/* Returns true if the TLS handshake has finished, or if the connection is plain. */
+bool tls_is_open(struct bufferevent *bev);
+/* Returns true if the files now in use would still accept the other side of this connection.  Call
+ * it after a reload. */
 bool tls_is_accepted(struct tls *tls, struct bufferevent *bev);
-/* The other side's certificate was valid, but has since expired. */
+/* Returns true if the other side's certificate was valid at the handshake, but has expired
+ * since. */
 bool tls_has_expired(struct bufferevent *bev);
-/* The common name in the other side's verified certificate.  False: there is none, or it is longer
+/* Copies the common name of the other side's verified certificate to `out`.  Returns false if there
+ * is no such certificate, if it does not have exactly one common name, or if the name is longer
  * than IDENTITY_NAME_MAX. */
 bool tls_common_name(struct bufferevent *bev, char out[IDENTITY_NAME_MAX + 1]);
-/* Whether the other side's verified certificate names this host; with a cluster key, always. */
+/* Returns true if the other side's verified certificate is valid for `host`.  Always returns true
+ * for a plain connection, and for a connection made with a cluster key. */
 bool tls_matches_host(struct bufferevent *bev, const char *host);
-/* Why a connection of tls_connect failed, a few words; "" if TLS was not the reason.  True: the
- * other side has sent plain text.  Call it only once. */
+/* Writes to `out`, in a few words, why a connection from tls_connect has failed.  The text is empty
+ * if TLS was not the cause.  Returns true if the other side answered in plain text instead of TLS.
+ * Call it only once, because it consumes the connection's errors. */
 bool tls_why_failed(struct bufferevent *bev, char *out, size_t size);
-/* The same for a connection of tls_accept, with the `error` that tls_read returned, or 0. */
+/* Works like tls_why_failed, but for a connection from tls_accept.  `error` is the code that
+ * tls_read returned, or 0 if tls_read has not failed. */
 bool tls_explain_error(struct bufferevent *bev, unsigned long error, char *out, size_t size);
 
-enum { TLS_RECORD_MAX = 16 * 1024 }; /* bytes of application data in one record */
+/* One TLS record holds at most this many bytes of application data. */
+enum { TLS_RECORD_MAX = 16 * 1024 };
 struct tls_input {
     enum {
         TLS_INPUT_DATA,
-        TLS_INPUT_NEEDS_READ,  /* call again when the socket is readable */
-        TLS_INPUT_NEEDS_WRITE, /* call again when the socket is writable */
-        TLS_INPUT_END,         /* the other side sends no more, but may still read */
+        TLS_INPUT_NEEDS_READ,  /* Call tls_read again when the socket is readable. */
+        TLS_INPUT_NEEDS_WRITE, /* Call tls_read again when the socket is writable. */
+        TLS_INPUT_END,         /* The other side has finished sending, but may still read. */
         TLS_INPUT_FAILED,
     } status;
-    size_t size;         /* TLS_INPUT_DATA: the bytes in the buffer */
-    unsigned long error; /* TLS_INPUT_FAILED: for tls_explain_error */
+    size_t size; /* With TLS_INPUT_DATA, the number of bytes that tls_read put into the buffer. */
+    /* With TLS_INPUT_FAILED, OpenSSL's error code, which tls_explain_error turns into text. */
+    unsigned long error;
 };
-/* Continues the handshake of a connection of tls_accept, and then reads one record into `buffer`,
- * which has TLS_RECORD_MAX bytes.  One call does a bounded amount of work.  No complete record
- * stays inside OpenSSL, so the socket is readable whenever there is more to read. */
+/* Reads from a connection that tls_accept created.  It continues the handshake if necessary, and
+ * then reads one record into `buffer`, which must have TLS_RECORD_MAX bytes.  One call does a
+ * bounded amount of work.  No complete record stays buffered inside OpenSSL, so the socket is
+ * readable whenever there is more to read. */
 struct tls_input tls_read(struct bufferevent *bev, void *buffer);
 
-/* Writes a TLS connection's output in one piece.  Unwritten bytes stay in the buffer. */
+/* Tries to write a TLS connection's whole output now, with a single SSL_write.  If the output is
+ * large or the socket is full, the bytes stay in the output buffer. */
 void tls_write_now(struct bufferevent *bev);
-/* Bytes written to the socket so far. */
+/* Returns the total number of encrypted bytes that the connection has written to its socket. */
 uint64_t tls_written(struct bufferevent *bev);
-/* Notifies the peer that no more data will be sent. */
+/* Sends TLS's close_notify alert, which tells the other side that no more data follows.  Does
+ * nothing for a plain connection or an unfinished handshake. */
 void tls_close_notify(struct bufferevent *bev);
 
 #endif

@@ -1,12 +1,13 @@
 /* dial.c - resolves a host and tries all its addresses, as in RFC 8305 ("Happy Eyeballs").
  *
- * A new attempt starts when the previous one fails or has been pending for ATTEMPT_DELAY_MS, and
- * the first connection wins.  The address that worked last is tried before the name is resolved, so
- * a slow or dead name server does not delay a reconnect.
+ * A new attempt starts when the previous one fails or has been pending for ATTEMPT_DELAY_MS.  The
+ * first attempt that connects wins.  The caller's hint names the address that worked last time.
+ * That address is tried before the name is resolved, so a slow or dead name server does not delay a
+ * reconnect.
  *
- * Names go through getaddrinfo, which follows nsswitch.conf and notices changes to resolv.conf and
- * the hosts file.  It has timeouts of its own; a shorter one here would cut it off before it asks
- * the second name server. */
+ * Names are resolved by getaddrinfo, which follows nsswitch.conf and notices changes to resolv.conf
+ * and the hosts file.  We add no timeout to getaddrinfo's own, because a shorter one could end the
+ * lookup before the second name server is asked. */
 #include "dial.h"
 
 #include <holdfast/blob.h>
@@ -27,7 +28,9 @@ enum { ADDRESSES_MAX = 16, ATTEMPT_DELAY_MS = 250, SAFE_SEGMENT = 536 };
 
 struct query {
     char host[256], port[8];
-    int error, system_error; /* of getaddrinfo, and errno */
+    /* The result of getaddrinfo, and the value of errno, which matters if the result is
+     * EAI_SYSTEM. */
+    int error, system_error;
     unsigned n;
     struct socket_address found[ADDRESSES_MAX];
 };
@@ -35,7 +38,8 @@ struct query {
 struct attempt {
     struct dial *dial;
     struct socket_address remote;
-    struct event *event; /* NULL: not pending */
+    /* Waits for the socket to connect.  NULL if the attempt has not started or has ended. */
+    struct event *event;
 };
 
 struct dial {
@@ -43,20 +47,24 @@ struct dial {
     struct query query;
     struct http_client_hint hint;
     struct lookup *lookup;
-    bool resolved;                              /* all addresses are in `attempts` */
-    struct attempt attempts[1 + ADDRESSES_MAX]; /* the hint's, and those found */
+    /* True once the name lookup has ended, so that `attempts` will not grow any more. */
+    bool resolved;
+    /* One slot is for the address that worked last time, and the others are for the addresses that
+     * the lookup finds. */
+    struct attempt attempts[1 + ADDRESSES_MAX];
     unsigned n_attempts, n_started, n_pending;
-    struct event *timer; /* starts the next attempt */
+    /* Starts the next attempt if the current one is still pending after ATTEMPT_DELAY_MS. */
+    struct event *timer;
     uint32_t timeout_ms;
     bool full_segments;
-    struct dial_result result; /* the last failure */
+    struct dial_result result; /* Holds the most recent failure until an attempt succeeds. */
     dial_fn *done;
     void *arg;
 };
 
 static void advance(struct dial *dial);
 
-/* Returns the attempt's socket. */
+/* Stops waiting for an attempt and returns its socket, which the caller must close or use. */
 static int end_attempt(struct attempt *attempt)
 {
     int fd = event_get_fd(attempt->event);
@@ -123,7 +131,9 @@ static void add_attempt(struct dial *dial, const struct socket_address *address)
     dial->attempts[dial->n_attempts++] = (struct attempt){ .dial = dial, .remote = *address };
 }
 
-/* Begins after the hint's address: that one was either tried first, or is the least promising. */
+/* Adds an attempt for each address that the lookup has found.  The order starts after the address
+ * of the previous connection (the hint), so that this address comes last.  Either it worked last
+ * time and has been tried already, or it was useless last time. */
 static void add_found(struct dial *dial, const struct query *query)
 {
     unsigned first = 0;
@@ -132,7 +142,8 @@ static void add_found(struct dial *dial, const struct query *query)
             first = i + 1;
     for (unsigned i = 0; i < query->n; i++) {
         const struct socket_address *address = &query->found[(first + i) % query->n];
-        /* After a slow lookup the hint's address deserves a second try. */
+        /* Skip the hinted address only while an earlier attempt is still pending.  If that attempt
+         * has failed during a slow lookup, the address may work by now. */
         if (!is_hinted(dial, address) || dial->n_pending == 0)
             add_attempt(dial, address);
     }
@@ -187,10 +198,14 @@ static bool start_attempt(struct dial *dial, struct attempt *attempt)
     const struct sockaddr *remote = (const struct sockaddr *)&attempt->remote.storage;
     struct timeval timeout = { dial->timeout_ms / 1000, dial->timeout_ms % 1000 * 1000 };
     int fd = socket(remote->sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    if (fd >= 0 && !dial->full_segments) /* the size that every host must accept, RFC 9293 3.7.1 */
+    /* Limit segments to the size that every host must accept (RFC 9293, section 3.7.1).  They then
+     * also pass a link whose MTU is misconfigured. */
+    if (fd >= 0 && !dial->full_segments)
         (void)setsockopt(fd, IPPROTO_TCP, TCP_MAXSEG, &(int){ SAFE_SEGMENT }, sizeof(int));
     if (fd < 0 || (connect(fd, remote, attempt->remote.size) != 0 && errno != EINPROGRESS)) {
-        /* A missing route, typically for IPv6, says less than another address's answer. */
+        /* Keep the error of an earlier attempt if there is one.  An immediate failure is typically
+         * a missing IPv6 route, which tells the operator less than, say, "Connection refused" from
+         * another address. */
         if (dial->result.failure != HTTP_CLIENT_CONNECT)
             note_failure(dial, HTTP_CLIENT_CONNECT, strerror(errno));
         if (fd >= 0)
@@ -203,7 +218,8 @@ static bool start_attempt(struct dial *dial, struct attempt *attempt)
     return true;
 }
 
-/* Takes the next step: another address, the lookup, or giving up. */
+/* Starts an attempt on the next address.  If no address is left, starts the name lookup.  If the
+ * lookup has ended too and no attempt is pending, reports the failure and frees the dial. */
 static void advance(struct dial *dial)
 {
     struct timeval delay = { .tv_usec = ATTEMPT_DELAY_MS * 1000 };
@@ -237,7 +253,9 @@ struct dial *dial_start(struct event_base *base, const char *host, uint16_t port
     dial->arg = arg;
     snprintf(dial->query.host, sizeof dial->query.host, "%s", host);
     snprintf(dial->query.port, sizeof dial->query.port, "%u", port);
-    find_addresses(&dial->query, AI_NUMERICHOST); /* does not block */
+    /* Try the host as a numeric IP address first.  That needs no name server, so the call does not
+     * block. */
+    find_addresses(&dial->query, AI_NUMERICHOST);
     if (dial->query.error == 0)
         add_found(dial, &dial->query);
     else if (dial->hint.worked)

@@ -1,4 +1,5 @@
-/* dial.h - makes a TCP connection to a host, at whichever of its addresses accepts one. */
+/* dial.h - makes a TCP connection to a host, using whichever of the host's IP addresses connects
+ * first. */
 #ifndef DIAL_DIAL_H
 #define DIAL_DIAL_H
 
@@ -7,19 +8,21 @@
 struct dial;
 
 struct dial_result {
-    enum http_client_failure failure; /* HTTP_CLIENT_OK, _RESOLVE or _CONNECT */
-    const char *reason;               /* of a failure */
-    int fd;                           /* connected and non-blocking; the callback owns it */
+    /* One of HTTP_CLIENT_OK, HTTP_CLIENT_RESOLVE and HTTP_CLIENT_CONNECT. */
+    enum http_client_failure failure;
+    const char *reason; /* After a failure, the error text for messages. */
+    /* On success, the connected, non-blocking socket.  The callback must close it eventually. */
+    int fd;
     struct socket_address remote;
 };
 
 typedef void dial_fn(void *arg, const struct dial_result *result);
 
-/* Calls `done` once, from the loop; the dial is freed then.  `request` has the hint, the timeout
- * and the size of segments. */
+/* Starts connecting.  Calls `done` exactly once, from the event loop, and then frees the dial.
+ * Only the fields `hint`, `connect_timeout_ms` and `full_segments` of `request` are used. */
 struct dial *dial_start(struct event_base *base, const char *host, uint16_t port,
                         const struct http_client_request *request, dial_fn *done, void *arg);
-/* Frees a dial that has not called back yet.  NULL is fine. */
+/* Stops and frees a dial whose callback has not run yet.  Does nothing if `dial` is NULL. */
 void dial_cancel(struct dial *dial);
 
 #endif

@@ -1,13 +1,16 @@
-/* http_client.c - the client for all requests between nodes: discovery, joining, and the greeting
- * that opens a peer link.  It resolves, connects, shakes hands, sends one request and reads the
- * response, or reports the step that failed.  Each step has a timeout of its own, so round trips do
- * not add up.
+/* http_client.c - the HTTP client for all requests between nodes: discovery, joining, and the
+ * request that opens a link to a peer.
  *
- * Where TLS is optional and the other side answers the handshake in plain text, the request is
- * sent on a second, plain connection.  A wrong key or certificate still fails.
+ * The client resolves the name, connects, performs the TLS handshake, sends one request and reads
+ * the response.  If a step fails, the client reports which one.  Each step has its own timeout, so
+ * a slow network need not fit all round trips into one limit.
  *
- * evhttp's client cannot give up its connection after an upgrade, and has one timeout for all
- * steps.  Only nodes are at the other end, so a body is expected to have a Content-Length. */
+ * If TLS is optional and the other side answers the handshake in plain text, the client sends the
+ * request on a second, plain connection.  A wrong key or certificate still fails.
+ *
+ * We do not use evhttp's client, because it cannot hand over its connection after a protocol
+ * upgrade, and has one timeout for all steps.  The other side is always a Holdfast node, so a
+ * response body must have a Content-Length. */
 #include <holdfast/http_client.h>
 
 #include "dial.h"
@@ -29,14 +32,16 @@
 enum { HEAD_MAX = 8 * 1024, BEV_OPTIONS = BEV_OPT_CLOSE_ON_FREE | BEV_OPT_DEFER_CALLBACKS };
 
 struct http_client {
-    struct dial *dial; /* until TCP is connected */
+    struct dial *dial; /* The TCP connection attempt in progress, or NULL once it has ended. */
     char host[256];
     uint16_t port;
-    struct http_client_request dialing; /* only what dial_start needs */
+    /* A partial copy of the caller's request, with only the fields that dial_start reads. */
+    struct http_client_request dialing;
     bool may_be_plain;
     struct socket_address remote;
     struct bufferevent *bev;
-    struct evbuffer *request; /* until it is sent */
+    /* The formatted request.  The buffer is empty once the request has been sent. */
+    struct evbuffer *request;
     struct event *timer;
     size_t response_max, upgrade_size;
     uint32_t response_timeout_ms;
@@ -92,7 +97,8 @@ static void retry_without_tls(struct http_client *client)
     dial_with(client, bufferevent_socket_new(base, -1, BEV_OPTIONS));
 }
 
-/* After TCP has connected. */
+/* Handles a failure after the TCP connection was established.  It retries without TLS if that is
+ * allowed and the other side has no TLS.  Otherwise it reports the failure and frees the client. */
 static void fail(struct http_client *client, const char *reason)
 {
     char tls_reason[128];
@@ -155,7 +161,8 @@ static void on_read(struct bufferevent *bev, void *arg)
 static void send_request(struct http_client *client)
 {
     struct bufferevent *bev = client->bev;
-    bufferevent_priority_set(bev, 0); /* the end of a handshake has reset it */
+    /* libevent resets the priority when a TLS handshake finishes, so set it again. */
+    bufferevent_priority_set(bev, 0);
     bufferevent_disable(bev, EV_WRITE);
     bufferevent_enable(bev, EV_READ);
     require_memory(bufferevent_write_buffer(bev, client->request) == 0);
@@ -183,7 +190,8 @@ static void on_dialed(void *arg, const struct dial_result *result)
     }
     client->remote = result->remote;
     tcp_setup_client(result->fd);
-    require_memory(bufferevent_setfd(client->bev, result->fd) == 0); /* starts the handshake */
+    /* On a TLS bufferevent, setting the socket starts the handshake. */
+    require_memory(bufferevent_setfd(client->bev, result->fd) == 0);
     bufferevent_priority_set(client->bev, 0);
     if (tls_is_secure(client->bev))
         set_timer(client, client->response_timeout_ms);

@@ -1,8 +1,8 @@
-/* name_lookup.c - name lookups off the event loop.
+/* name_lookup.c - runs name lookups on threads, so that they do not block the event loop.
  *
- * The C library's resolver blocks and cannot be interrupted.  So each lookup has a detached thread,
- * and is freed by the thread or the loop, whichever finishes last.  With a pool, one slow name
- * would delay the others. */
+ * The C library's resolver blocks and cannot be interrupted.  So each lookup gets its own detached
+ * thread; with a pool, one slow name would delay the others.  The thread and the loop each hold a
+ * reference to the struct lookup, and the last one to finish frees the struct. */
 #include <holdfast/http.h>
 #include <holdfast/lookup.h>
 
@@ -20,8 +20,10 @@
 
 struct lookup {
     atomic_uint references;
-    atomic_bool answered; /* publishes `query` to the loop */
-    int fd;               /* wakes the loop */
+    /* The thread sets this flag after it has written the answer into `query`.  The atomic store
+     * makes the answer visible to the loop's thread. */
+    atomic_bool answered;
+    int fd; /* An eventfd that the thread writes to wake the event loop. */
     struct event *event;
     lookup_run_fn *run;
     lookup_done_fn *done;

@@ -1,9 +1,10 @@
-/* connection.c - a connection's lifecycle: passes an accepted socket to evhttp, counts its buffered
- * bytes, and closes it, immediately or after the last response.
+/* connection.c - the life of a connection: passes an accepted socket to evhttp, reads the socket,
+ * counts the connection's buffered bytes, and closes the connection.
  *
- * The event `readable` fills the input of each connection, and libevent's own reading stays off.
- * libevent 2.1 takes only 4 KiB in each loop iteration, with two system calls.  With TLS, it may
- * report the end of the input before the last bytes, and evhttp would drop a complete request. */
+ * We read each socket ourselves, from the event `readable`, and keep the bufferevent's own reading
+ * disabled.  There are two reasons.  libevent 2.1 takes only 4 KiB in each loop iteration, with two
+ * system calls.  And with TLS, libevent may report the end of the input before the last bytes, so
+ * that evhttp would drop a complete request. */
 #include "connection.h"
 
 #include "evhttp_internals.h"
@@ -24,15 +25,21 @@
 #include <sys/param.h>
 
 enum {
-    UNSENT_MAX = 32 * 1024, /* in the kernel; a client that does not read gets about twice that */
+    /* The limit on unsent bytes in the kernel's socket buffer (TCP_NOTSENT_LOWAT).  It keeps a
+     * client that does not read from holding much kernel memory; in practice such a client holds
+     * about twice this size. */
+    UNSENT_MAX = 32 * 1024,
     LOG_AGAIN_MS = 10 * 1000,
-    ACCEPT_BURST_MAX = 64, /* sockets; with TLS they take a few milliseconds together */
-    /* Bytes in one step of a stranger.  A greeting fits, and even as chunks of one byte each they
-     * are parsed in less than a millisecond. */
+    /* Accepting pauses for one loop iteration after this many sockets.  With TLS, setting up that
+     * many connections takes a few milliseconds. */
+    ACCEPT_BURST_MAX = 64,
+    /* The most bytes in one read from a connection that is not yet trusted (stranger_queue.h).  A
+     * member's first request fits.  Even as a body of one-byte chunks, this many bytes are parsed
+     * in less than a millisecond. */
     STRANGER_READ_MAX = 4096,
 };
 
-/* ---- accepting; while it pauses, clients wait in the listen backlog */
+/* ---- Pausing and resuming accepts.  During a pause, new clients wait in the listen backlog. */
 
 static void update_listeners(struct http_server *server)
 {
@@ -94,7 +101,7 @@ void http_server_resume(struct http_server *server)
     accept_resume(server);
 }
 
-/* ---- phases and bytes */
+/* ---- phases, reading, and counting buffered bytes */
 
 void connection_set_phase(struct connection *connection, enum phase phase)
 {
@@ -120,10 +127,14 @@ static void read_plain(struct connection *connection)
 {
     struct http_server *server = connection->server;
     size_t most = server->io_size;
-    if (connection->phase <= PHASE_BODY) /* pipelined bytes are not counted, so read few */
+    /* Read little more than the current request can need.  Pipelined requests behind it would wait
+     * in memory without counting against the memory limit. */
+    if (connection->phase <= PHASE_BODY)
         most =
             MIN(most, server->config.headers_max + connection->body_left + connection->chunks.left);
-    bool discards = connection->phase == PHASE_CLOSING; /* in the kernel, without a copy */
+    /* A closing connection ignores its input.  With MSG_TRUNC, the kernel drops the bytes without
+     * copying them. */
+    bool discards = connection->phase == PHASE_CLOSING;
     if (connection->is_stranger && !discards)
         most = MIN(most, (size_t)STRANGER_READ_MAX);
     ssize_t size = recv(connection->fd, server->read_buffer, most, discards ? MSG_TRUNC : 0);
@@ -135,8 +146,8 @@ static void read_plain(struct connection *connection)
         connection_abort(connection);
 }
 
-/* Makes the event `readable` wait for EV_READ or EV_WRITE.  A handshake needs EV_WRITE if its
- * messages do not fit into the socket's buffer. */
+/* Makes the event `readable` wait for `condition`, which is EV_READ or EV_WRITE.  A TLS handshake
+ * needs EV_WRITE if its messages do not fit into the socket's buffer. */
 static void wait_for_socket(struct connection *connection, short condition)
 {
     struct event *event = connection->readable;
@@ -167,7 +178,8 @@ static void read_tls(struct connection *connection)
     }
 }
 
-/* May free the connection. */
+/* Reads the socket once, or suspends reading while a request is being handled or answered.  The
+ * connection may be freed when this function returns. */
 static void read_socket(struct connection *connection)
 {
     if (connection->phase == PHASE_HANDLING || connection->phase == PHASE_WRITING)
@@ -187,7 +199,9 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
         return;
     }
     event_del(connection->readable);
-    if (connection->stranger.is_waiting) /* a timeout has resumed the reading meanwhile */
+    /* The connection may already be in the queue: a timeout can enable `readable` again while the
+     * connection waits there. */
+    if (connection->stranger.is_waiting)
         return;
     connection->queued_ms = connection->server->now_ms;
     stranger_queue_add(&connection->server->strangers, &connection->stranger);
@@ -211,20 +225,23 @@ void connection_admit(struct connection *connection)
         return;
     connection->is_stranger = false;
     stranger_queue_remove(&server->strangers, &connection->stranger);
-    event_del(connection->readable); /* libevent cannot change the priority of an active event */
+    /* libevent cannot change the priority of an active event, so remove the event first. */
+    event_del(connection->readable);
     event_priority_set(connection->readable, server->priority);
     event_add(connection->readable, NULL);
     bufferevent_priority_set(connection->bev, server->priority);
 }
 
-/* One event is added before the other is removed, so the epoll set does not change. */
+/* Our read event is added before the bufferevent's is removed.  The socket is thus watched all the
+ * time, which saves two changes of the epoll set. */
 void connection_resume_reading(struct connection *connection)
 {
     event_add(connection->readable, NULL);
     bufferevent_disable(connection->bev, EV_READ);
 }
 
-/* Without evhttp's write callback: with TLS a late call would end the next request. */
+/* evhttp's write callback is left out on purpose.  With TLS, write callbacks are deferred, and a
+ * late one from the previous response would make evhttp end the new request. */
 void connection_let_evhttp_read(struct connection *connection, bool allowed)
 {
     const struct evhttp_callbacks *evhttp = &connection->evhttp;
@@ -263,8 +280,8 @@ void connection_set_client(struct connection *connection, uint64_t client)
 
 /* ---- closing */
 
-/* A client that uses http:// by mistake gets a readable error instead of TLS bytes.  The request is
- * not parsed. */
+/* Tells a client that sent plain HTTP to a TLS port to use https://.  The response is fixed, and
+ * the request is not parsed. */
 static void reply_to_plain_http(int fd)
 {
     static const char response[] =
@@ -273,8 +290,8 @@ static void reply_to_plain_http(int fd)
         "{\"error\":{\"code\":\"tls_required\",\"message\":\"this port speaks https\","
         "\"hint\":\"write https:// instead of http://\"}}\n";
     char unread[4096];
-    /* Closing with unread input would reset the connection, and the client might lose the
-     * response. */
+    /* Discard the request first.  Closing a socket with unread input resets the connection, and the
+     * client might lose the response. */
     for (int i = 0; i < 8 && recv(fd, unread, sizeof unread, MSG_DONTWAIT) > 0; i++)
         ;
     (void)!send(fd, response, sizeof response - 1, MSG_DONTWAIT | MSG_NOSIGNAL);
@@ -295,7 +312,8 @@ static void log_handshake_failure(struct connection *connection, const char *why
     server->handshakes_failed = 0;
 }
 
-/* Notifies the client, or logs why the handshake failed. */
+/* Sends TLS's close_notify if the handshake had finished.  Otherwise logs why the handshake
+ * failed. */
 static void close_tls(struct connection *connection)
 {
     char why[128];
@@ -309,7 +327,8 @@ static void close_tls(struct connection *connection)
         log_handshake_failure(connection, why);
 }
 
-/* evhttp is about to free the connection. */
+/* evhttp calls this just before it frees its connection.  Every way of closing a connection ends
+ * here. */
 static void on_gone(struct evhttp_connection *evcon, void *arg)
 {
     struct connection *connection = arg;
@@ -325,7 +344,9 @@ static void on_gone(struct evhttp_connection *evcon, void *arg)
         request->connection = NULL;
         if (request->answered)
             request->ev = NULL;
-        else /* the handler may read it until it replies */
+        /* The handler may read the request until it replies, so keep evhttp from freeing the
+         * request. */
+        else
             evhttp_request_own(request->ev);
     }
     stranger_queue_remove(&server->strangers, &connection->stranger);
@@ -376,11 +397,12 @@ static void on_closing_written(struct bufferevent *bev, void *arg)
         connection_abort(connection);
         return;
     }
-    /* With TLS the write callbacks are deferred, so there may be more output. */
+    /* With TLS, write callbacks are deferred, so more output may have been added since this one was
+     * triggered. */
     if (connection_unsent(connection) > 0)
         return;
-    /* If the client still sends, closing now could reset the connection before it reads the
-     * response. */
+    /* Shut down only our sending side, and let the client close first.  If the client is still
+     * sending, a full close would reset the connection, and the client might lose the response. */
     if (!connection->shut) {
         tls_close_notify(bev);
         (void)shutdown(connection->fd, SHUT_WR);
@@ -391,7 +413,9 @@ static void on_closing_written(struct bufferevent *bev, void *arg)
 void connection_close_gracefully(struct connection *connection)
 {
     connection_drain(connection);
-    /* evhttp leaves a body with a length in the input until it is complete. */
+    /* evhttp leaves a body with a Content-Length in the input until the body is complete.  So
+     * draining the input has just freed that body.  The chunks of a chunked body stay in evhttp's
+     * request. */
     if (connection->phase == PHASE_BODY && !connection->head.chunked)
         connection_set_buffered(connection, 0);
     connection_set_phase(connection, PHASE_CLOSING);
@@ -448,7 +472,9 @@ struct connection *connection_new(struct http_server *server, int fd, struct soc
     evhttp_connection_set_closecb(connection->evcon, on_gone, connection);
     connection_let_evhttp_read(connection, false);
     connection_resume_reading(connection);
-    bufferevent_priority_set(bev, priority); /* evhttp has reset it */
+    /* evhttp resets the bufferevent's priority when it sets the socket, so set the priority
+     * afterwards. */
+    bufferevent_priority_set(bev, priority);
     if (!server->config.large_io)
         (void)setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &(int){ UNSENT_MAX }, sizeof(int));
     add_to_server(server, connection);

@@ -1,50 +1,65 @@
-/* connection.h - a connection's lifecycle, from accept to close. */
+/* connection.h - the life of a connection of the HTTP server, from accept to close. */
 #ifndef HTTP_CONNECTION_H
 #define HTTP_CONNECTION_H
 
 #include "server_state.h"
 
-enum { SMALL_BODY_MAX = 16 * 1024 }; /* bodies and responses up to this size are not counted */
-/* A TLS handshake and a greeting take three steps in the strangers' queue, or a few more if their
- * packets arrive one by one.  A stranger is not evicted while it waits for one of these steps. */
+/* Request bodies and responses up to this size do not count against the memory limit,
+ * config.buffered_max. */
+enum { SMALL_BODY_MAX = 16 * 1024 };
+/* A new connection from a member needs three socket reads for its TLS handshake and first request,
+ * or a few more if the packets arrive one by one.  Until then it waits in a queue for each read
+ * (stranger_queue.h).  For its first STEPS_TO_PROVE reads, that wait does not count as idle time,
+ * so a long queue cannot get the connection evicted. */
 enum { STEPS_TO_PROVE = 8 };
 
-/* Stops accepting until a connection ends or the next tick, and starts an eviction. */
+/* Stops accepting until a connection ends or the timer next ticks, and schedules an eviction of
+ * connections. */
 void accept_pause(struct http_server *server);
-/* Resumes accepting, unless a limit or the server's owner prevents it. */
+/* Resumes accepting, unless the server is at its connection limit or was paused by
+ * http_server_pause. */
 void accept_resume(struct http_server *server);
-/* Must be called for each accepted socket.  libevent accepts until the backlog is empty, which a
- * flood can prevent, so accepting pauses for one loop iteration after each burst. */
+/* Counts an accepted socket, and pauses accepting for one loop iteration after each burst of
+ * sockets.  libevent accepts until the backlog is empty, so without the pause a flood of
+ * connections could block the loop. */
 void accept_count(struct http_server *server);
-/* Ends that pause; for the event server->burst_pause. */
+/* Ends the pause that accept_count began.  The timer server->burst_pause calls this function. */
 void accept_end_burst(struct http_server *server);
 
-/* Passes an accepted socket to evhttp. */
+/* Creates the connection for an accepted socket, and passes the socket to evhttp.  `secure` selects
+ * TLS. */
 struct connection *connection_new(struct http_server *server, int fd, struct sockaddr *address,
                                   int address_size, bool secure);
-/* A stranger_step_fn: reads a stranger's socket once. */
+/* Reads the connection's socket once.  The queue of connections that are not yet trusted
+ * (stranger_queue.h) calls this function when the connection's turn has come. */
 void connection_step(void *connection);
-/* Ends the connection's time as a stranger.  From now on its input is read on arrival, at the
- * server's priority. */
+/* Lifts the limits on a connection that was not yet trusted (stranger_queue.h).  From now on its
+ * input is read on arrival, at the server's normal priority. */
 void connection_admit(struct connection *connection);
 void connection_set_phase(struct connection *connection, enum phase phase);
-/* Whether evhttp gets the input, which must begin with a valid head. */
+/* Switches evhttp's read callback on or off.  Switch it on only after the head of the request has
+ * been validated. */
 void connection_let_evhttp_read(struct connection *connection, bool allowed);
-/* Reading pauses while a request is handled and answered. */
+/* Makes the connection read its socket again.  Reading is suspended while a request is handled and
+ * answered. */
 void connection_resume_reading(struct connection *connection);
-/* Replaces evhttp's callbacks; their argument is the connection.  An error or EOF aborts it. */
+/* Replaces evhttp's callbacks on the bufferevent.  The new callbacks, which may be NULL, get the
+ * connection as their argument.  From now on, an error or the end of the input closes the
+ * connection. */
 void connection_take_over(struct connection *connection, bufferevent_data_cb on_read,
                           bufferevent_data_cb on_written);
-/* Discards all input. */
+/* Discards the input that has been read from the socket but not yet parsed. */
 void connection_drain(struct connection *connection);
-size_t connection_unsent(const struct connection *connection); /* the length of its output */
-/* Sets the bytes of large bodies and responses that it holds in the server's budget. */
+/* Returns the number of bytes that wait in the connection's output buffer. */
+size_t connection_unsent(const struct connection *connection);
+/* Sets how many bytes of large request bodies and responses the connection holds, and updates the
+ * server's memory budget. */
 void connection_set_buffered(struct connection *connection, size_t bytes);
-/* Moves the connection and its bytes to another client's account. */
+/* Counts the connection and its buffered bytes against another client in the server's budgets. */
 void connection_set_client(struct connection *connection, uint64_t client);
-/* Closes it once its output is sent and the client had time to read it. */
+/* Closes the connection after its output is sent and the client has had time to read the output. */
 void connection_close_gracefully(struct connection *connection);
-/* Ends it now: evhttp frees everything. */
+/* Closes and frees the connection immediately.  Unsent output is lost. */
 void connection_abort(struct connection *connection);
 
 #endif

@@ -1,4 +1,5 @@
-/* direct_write.c - adds to a connection's output, and sends it without waiting for the loop. */
+/* direct_write.c - appends to a connection's output, and sends the output without waiting for the
+ * event loop. */
 #include <holdfast/blob.h>
 #include <holdfast/http.h>
 #include <holdfast/panic.h>
@@ -10,12 +11,13 @@
 
 enum {
     DIRECT_WRITE_MAX = 64 * 1024,
-    COPY_MAX = 4 * 1024, /* a larger blob is referenced */
+    /* Blobs up to this size are copied into the output.  Larger ones are added by reference. */
+    COPY_MAX = 4 * 1024,
 };
 
 /* Most output fits into the socket's buffer.  Writing it here saves a loop iteration and two
- * changes to the epoll set, and TLS makes one record of it.  An error will be seen by libevent's
- * next write or read. */
+ * changes to the epoll set.  With TLS, the output also becomes one record instead of several.
+ * Errors are ignored here, because libevent's next write or our next read reports them. */
 void http_write_now(struct bufferevent *bev)
 {
     struct evbuffer *out = bufferevent_get_output(bev);

@@ -1,4 +1,4 @@
-/* event.c - creates libevent's events with a priority. */
+/* event.c - creates a libevent event and sets its priority in one call. */
 #include <holdfast/http.h>
 #include <holdfast/panic.h>
 

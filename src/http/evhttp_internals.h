@@ -1,5 +1,12 @@
-/* evhttp_internals.h - the operations that libevent 2.1 has no public function for.
- * tests/net/test_evhttp_internals.c fails if libevent changes what they rely on. */
+/* evhttp_internals.h - hands a socket that we have accepted to evhttp.
+ *
+ * The server accepts sockets itself, so that it can limit them and choose between TLS and plain
+ * HTTP.  libevent 2.1 has no public function that gives such a socket to evhttp.  So this file
+ * takes the callback that evhttp has installed on its listener, and the server calls that callback
+ * for each socket.
+ *
+ * No other file reads a private struct of libevent.  test_evhttp_internals.c fails if libevent
+ * changes what this file relies on. */
 #ifndef HTTP_EVHTTP_INTERNALS_H
 #define HTTP_EVHTTP_INTERNALS_H
 
@@ -11,12 +18,14 @@
 #include <string.h>
 
 struct accept_callback {
-    evconnlistener_cb call; /* ignores its first argument */
+    /* evhttp's callback ignores its first argument, the listener, so NULL may be passed. */
+    evconnlistener_cb call;
     void *arg;
 };
 
-/* Sets a listener's error callback, and returns the callback with which evhttp takes an accepted
- * socket.  That is read from the start of the private struct evconnlistener. */
+/* Returns the callback with which evhttp takes an accepted socket, by reading the first fields of
+ * the private struct evconnlistener.  Also sets the listener's error callback to `on_error`.
+ * Finding `on_error` in the expected field confirms the struct's layout. */
 static inline struct accept_callback evhttp_internals_accept(struct evconnlistener *listener,
                                                              evconnlistener_errorcb on_error)
 {
@@ -37,7 +46,9 @@ struct evhttp_callbacks {
     bufferevent_event_cb on_event;
 };
 
-/* The connection of an accepted socket, before its first request, and evhttp's callbacks for it. */
+/* Returns the connection that evhttp has just created for `bev`, and stores evhttp's bufferevent
+ * callbacks in `out`.  evhttp reveals a connection only with its first request, but it uses the
+ * connection as the argument of those callbacks. */
 static inline struct evhttp_connection *evhttp_internals_connection(struct bufferevent *bev,
                                                                     struct evhttp_callbacks *out)
 {

@@ -1,8 +1,11 @@
 /* evict.c - enforces the limits on connections and buffered bytes by closing connections.
  *
- * The memory for small bodies and responses is limited by the number of connections.  Larger ones
- * are counted in a budget.  The budgets decide which clients give way; `enum step` is the order of
- * their connections. */
+ * Small request bodies and responses are not counted, because the limit on connections bounds their
+ * memory.  Larger ones count against a budget of bytes.
+ *
+ * Eviction makes two choices.  The budget (budget.h) names the client that holds the most, the
+ * "victim".  Then `enum step` decides which connections of that client, and of clients that hold
+ * nearly as much, are closed first.  docs/internals/FAIRNESS.md has the rules. */
 #include "evict.h"
 
 #include "connection.h"
@@ -15,22 +18,30 @@
 #include <sys/param.h>
 
 enum {
-    EVICT_FRACTION = 16, /* at most 1 in this many connections is closed at a time */
-    FLOOD_MIN = 8,       /* anonymous connections of one address; fewer get time to log in */
+    /* One eviction closes about a sixteenth of the connection limit at most. */
+    EVICT_FRACTION = 16,
+    /* An IP address counts as flooding when it has this many unauthenticated connections.  An
+     * address with fewer connections gets the usual time to authenticate. */
+    FLOOD_MIN = 8,
     QUIET_MS = 10 * 1000,
     QUIET_REQUESTS = 10 * 1000,
-    TRIM_BYTES = 8 * 1024 * 1024, /* give memory back only after a burst above this */
+    /* Freed memory is returned to the system after a burst only if the burst used at least this
+     * much. */
+    TRIM_BYTES = 8 * 1024 * 1024,
 };
 
-/* A stranger cannot keep its place by sending: all of its time counts as idle.  The exception is
- * the wait for its first steps, or a flood would have each member evicted before it is heard. */
+/* Returns the idle time of a stranger, a connection that is not yet trusted (stranger_queue.h).
+ * Its whole age counts as idle, so that it cannot avoid eviction by sending bytes.  Only the time
+ * that our queue delays its first reads is left out.  Otherwise a flood could get each new
+ * connection of a member evicted before we have read from it. */
 static uint64_t stranger_idle_ms(const struct connection *c)
 {
     bool awaits_first_steps = c->stranger.is_waiting && c->steps < STEPS_TO_PROVE;
     return (awaits_first_steps ? c->queued_ms : c->server->now_ms) - c->stranger_since_ms;
 }
 
-/* A body that is still arriving is not idle, or newer bodies would displace each before its end. */
+/* Returns how long a connection has been idle.  A connection whose request body keeps growing is
+ * not idle.  Otherwise new large uploads would keep evicting older ones, and none would finish. */
 static uint64_t idle_ms(const struct connection *c)
 {
     if (c->is_stranger)
@@ -47,17 +58,28 @@ static void record(struct http_server *server, enum overload limit)
 
 enum step {
     IDLE,
-    TRANSFERRING, /* a request or response, or HTTP/2; only in a flood or an overdraft */
-    STREAMING,    /* clients resume a stream, on this node or another */
-    TRUSTED,      /* and idle */
-    WAITING,      /* the request is cancelled */
-    BUSY,         /* closed after the next response, or others would stay in the listen backlog */
+    /* Connections of clients that do not wait for the handler, even if they are active.  They are
+     * closed only in a flood of connections, or when the memory budget is overdrawn. */
+    TRANSFERRING,
+    /* Connections with live streams or gRPC calls.  Their clients can resume on this node or
+     * another. */
+    STREAMING,
+    TRUSTED, /* Idle connections of cluster members. */
+    /* Connections whose request has waited long for the handler.  The handler is asked to answer
+     * early. */
+    WAITING,
+    /* All other connections.  They close after their next response, so that new clients do not wait
+     * in the listen backlog for ever. */
+    BUSY,
 };
 
 struct need {
-    enum overload limit;         /* OVERLOAD_CONNECTIONS or OVERLOAD_BUFFERS */
-    struct budget_victim victim; /* gives way, as do the clients that hold nearly as much */
-    uint32_t n;                  /* connections to close; 0: until the overdraft is repaid */
+    enum overload limit; /* The limit that was reached: OVERLOAD_CONNECTIONS or OVERLOAD_BUFFERS. */
+    /* The client that must lose connections.  Clients that hold nearly as much lose theirs, too. */
+    struct budget_victim victim;
+    /* The number of connections to close.  0 means to continue until the memory budget is no longer
+     * overdrawn. */
+    uint32_t n;
     const struct connection *except;
 };
 
@@ -71,7 +93,9 @@ static bool would_help(const struct connection *c, const struct need *need)
            budget_held(budget, c->client) >= victim->held - MIN(victim->excess, victim->held / 2);
 }
 
-/* Within a step, the highest scores go first, and of those the oldest connections.  0: it stays. */
+/* Rates a connection as a candidate for eviction in this step.  0 means that the connection stays.
+ * evict() closes the candidates that score more than half of the highest score, oldest connection
+ * first. */
 static uint64_t score_of(const struct connection *c, const struct need *need, enum step step)
 {
     uint64_t idle = idle_ms(c) >= c->server->config.evict_after_ms ? idle_ms(c) : 0;
@@ -87,7 +111,8 @@ static uint64_t score_of(const struct connection *c, const struct need *need, en
     return scores[step] > 0 && would_help(c, need) ? scores[step] : 0;
 }
 
-/* False: this step has no candidate. */
+/* Evicts up to `need.n` connections of the kind that `step` names.  Returns false if there is no
+ * such connection. */
 static bool evict(struct http_server *server, struct need need, enum step step)
 {
     uint64_t highest = 0;
@@ -116,9 +141,13 @@ static bool evict(struct http_server *server, struct need need, enum step step)
     return highest > 0;
 }
 
-/* Identities may leave only an eighth of the connections to new clients.  If each of those had
- * evict_after_ms, one address could keep the listen backlog full.  Its newer half stays, which may
- * be about to present a token. */
+/* Closes the oldest connections of an IP address that floods the server with unauthenticated
+ * connections, without waiting until they are idle.  Returns false if there is no such flood.
+ *
+ * This applies only while authenticated clients are connected, because they may hold all but an
+ * eighth of the connections.  If each flooding connection could stay for `evict_after_ms`, one
+ * address could fill that eighth and keep the listen backlog full.  The newer half of the address's
+ * connections stays, since those may be about to present a token. */
 static bool evict_flood(struct http_server *server, struct need need)
 {
     const struct connection *c;
@@ -146,10 +175,13 @@ void evict_for_connections(struct http_server *server)
         return;
     struct need need = { OVERLOAD_CONNECTIONS, budget_victim(&server->connection_budget),
                          server->config.connections_max / EVICT_FRACTION + 1, NULL };
-    need.victim.excess = UINT64_MAX; /* the length of the listen backlog is unknown */
+    /* We cannot know how many clients wait in the listen backlog, so assume that the shortage is
+     * unlimited. */
+    need.victim.excess = UINT64_MAX;
     if (evict(server, need, IDLE) || evict_flood(server, need) || evict(server, need, STREAMING))
         return;
-    /* A member's link never gives way to a stranger.  The strangers will soon count as idle. */
+    /* Never close a member's connection while there are connections that are not yet trusted
+     * ("strangers").  Those will soon count as idle, and be closed instead. */
     if (!has_strangers(server) && evict(server, need, TRUSTED))
         return;
     if (server->config.cancel != NULL)
@@ -184,8 +216,9 @@ void evict_overdraft(struct http_server *server)
     }
 }
 
-/* Small requests can free much memory too, such as a delete of many keys.  True at the end of each
- * period that had some requests, but too few to need that memory again. */
+/* Returns true once at the end of each period of QUIET_MS that had some requests, but few.  That is
+ * a good time to return free memory to the system.  Even a small request can leave much free memory
+ * behind, such as a delete of many keys, and a quiet server will not need the memory again soon. */
 static bool was_quiet(struct http_server *server)
 {
     uint64_t requests = server->stats.requests - server->period_requests;
@@ -196,8 +229,9 @@ static bool was_quiet(struct http_server *server)
     return requests > 0 && requests < QUIET_REQUESTS;
 }
 
-/* The C library keeps freed memory: after a burst, up to buffered_max.  Connections count, too: the
- * buffers of thousands may be freed long after the last large response. */
+/* The C library keeps freed memory for reuse, which after a burst can be as much as `buffered_max`.
+ * The estimate `used` includes a small buffer for each connection, because thousands of connections
+ * may close long after the last large response. */
 void evict_trim(struct http_server *server)
 {
     size_t used = server->buffered + (size_t)server->stats.connections_open * SMALL_BODY_MAX;

@@ -1,17 +1,21 @@
-/* evict.h - frees connections and memory at the server's limits. */
+/* evict.h - closes connections when the server reaches its limit on connections or memory. */
 #ifndef HTTP_EVICT_H
 #define HTTP_EVICT_H
 
 #include "server_state.h"
 
-/* If a limit has paused accepting, closes the least useful connections.  From the loop only. */
+/* Closes the least useful connections if a limit has paused accepting.  It may free any connection,
+ * so call it directly from the event loop, never while a connection is being served. */
 void evict_for_connections(struct http_server *server);
-/* Whether `bytes` more of large bodies and responses fit, perhaps after closing connections. */
+/* Returns true if `connection` may buffer `bytes` more within the memory limit.  To make room, it
+ * may close other connections that are idle. */
 bool evict_for_bytes(struct connection *connection, size_t bytes);
-/* Closes connections of the client that holds the most bytes, if others need them.  From the event
- * loop only. */
+/* Clients with few buffered bytes may exceed the memory limit for a while (budget.h).  This
+ * function brings the total back to the limit, by closing connections of the clients that hold the
+ * most.  It may free any connection, so call it directly from the event loop. */
 void evict_overdraft(struct http_server *server);
-/* Gives memory back to the system after a burst. */
+/* Returns free heap memory to the system after a burst of large requests, or after a quiet period.
+ * Call it at each timer tick. */
 void evict_trim(struct http_server *server);
 
 #endif

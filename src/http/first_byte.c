@@ -1,8 +1,9 @@
 /* first_byte.c - serves TLS and plain HTTP on one port.
  *
- * evhttp needs a socket's bufferevent as soon as it gets the socket.  So where TLS is optional, an
- * accepted socket waits here for its first byte.  A TLS client sends at once, so a socket that
- * stays silent is plain, and is then subject to the usual timeouts and limits. */
+ * evhttp needs a socket's bufferevent, plain or TLS, as soon as it gets the socket.  So where TLS
+ * is optional, an accepted socket waits here until its first byte shows the protocol.  A TLS client
+ * sends its hello immediately.  A socket that stays silent for `headers_timeout_ms` is therefore
+ * treated as plain, and the usual timeouts and limits apply to it from then on. */
 #include "first_byte.h"
 
 #include "connection.h"
@@ -63,7 +64,8 @@ void first_byte_on_accept(struct evconnlistener *listener, evutil_socket_t fd,
         hand_over(server, fd, address, size, server->config.tls != NULL);
         return;
     }
-    /* At the limit, silent sockets must become connections, which can be evicted. */
+    /* Eviction sees only connections, not the sockets that wait here.  So at the connection limit,
+     * turn all waiting sockets into connections. */
     if (server->stats.connections_open + server->n_silent >= server->config.connections_max)
         while ((silent = LIST_FIRST(&server->silent)) != NULL)
             decide(event_get_fd(silent->readable), 0, silent);

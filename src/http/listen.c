@@ -1,7 +1,7 @@
-/* listen.c - resolves addresses and listens on them.
+/* listen.c - turns a list of host:port addresses into listening sockets.
  *
- * Resolving may block (a name that only DNS knows): it happens at start-up, never while
- * serving. */
+ * All sockets are bound first, and listen only when the whole list has succeeded.  Resolving a host
+ * name may block on DNS, so these functions are called at start-up, never while serving. */
 #include "listen.h"
 
 #include <holdfast/address.h>
@@ -19,7 +19,8 @@
 
 enum { BACKLOG = 1024, PORT_TRIES = 16 };
 
-/* `host` NULL: the wildcard address of each family. */
+/* Returns the addresses of `host`, or NULL with an explanation in `message`.  A NULL `host` yields
+ * the wildcard addresses of IPv4 and IPv6. */
 static struct addrinfo *resolve(const char *host, char *message)
 {
     struct addrinfo hints = { .ai_family = AF_UNSPEC,
@@ -43,11 +44,11 @@ static void set_port(struct sockaddr_storage *address, uint16_t port)
         ((struct sockaddr_in6 *)(void *)address)->sin6_port = htons(port);
 }
 
-/* The local address of a socket.  A wildcard's `ip` is all zeros. */
+/* The local address of a socket.  For a wildcard address, `ip` is all zeros. */
 struct binding {
     sa_family_t family;
     uint16_t port;
-    struct in6_addr ip; /* IPv4 uses the first four bytes */
+    struct in6_addr ip; /* An IPv4 address occupies the first four bytes. */
     uint32_t scope;
 };
 
@@ -69,7 +70,9 @@ static struct binding binding_of(int fd)
     return binding;
 }
 
-/* With SO_REUSEADDR, the kernel reports such a conflict only once a socket listens. */
+/* Returns true if socket `fd` and one of `others` are bound to the same port and address, counting
+ * wildcards.  We check this ourselves because with SO_REUSEADDR, bind() accepts such a conflict and
+ * only listen() reports it. */
 static bool overlaps(int fd, const struct listeners *others)
 {
     struct binding a = binding_of(fd);
@@ -83,14 +86,16 @@ static bool overlaps(int fd, const struct listeners *others)
     return false;
 }
 
-/* The socket, or -1 with errno. */
+/* Returns a new socket that is bound to `address`, or -1 with errno set.  With `shared`, other
+ * sockets may bind the same port (SO_REUSEPORT). */
 static int bind_one(const struct sockaddr_storage *address, socklen_t size, bool shared)
 {
     int on = 1;
     int fd = socket(address->ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0)
         return -1;
-    /* If there is a separate IPv4 socket, the IPv6 socket must not claim the port for both. */
+    /* IPv4 gets a socket of its own, so IPV6_V6ONLY keeps an IPv6 socket from claiming the port for
+     * both families. */
     if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) != 0 ||
         (shared && setsockopt(fd, SOL_SOCKET, SO_REUSEPORT, &on, sizeof on) != 0) ||
         (address->ss_family == AF_INET6 &&
@@ -112,8 +117,8 @@ static void close_all(struct listeners *listeners)
     listeners->n = 0;
 }
 
-/* 0 or an errno.  An address that this machine does not have (often ::1) is skipped as long as
- * another one works. */
+/* Binds a socket to `port` on each address in `infos`.  Returns 0 or an errno value.  An address
+ * that this machine does not have (often ::1) is skipped, as long as another address works. */
 static int bind_all(const struct addrinfo *infos, uint16_t port, struct listeners *out)
 {
     int error = EADDRNOTAVAIL;
@@ -129,7 +134,8 @@ static int bind_all(const struct addrinfo *infos, uint16_t port, struct listener
         int fd = bind_one(&address, i->ai_addrlen, false);
         if (fd >= 0) {
             out->port = binding_of(fd).port;
-            if (overlaps(fd, out)) /* /etc/hosts may repeat a line */
+            /* A name can resolve to the same address twice, if /etc/hosts repeats a line. */
+            if (overlaps(fd, out))
                 close(fd);
             else
                 out->fds[out->n++] = fd;
@@ -150,14 +156,16 @@ static enum err bind_host(const char *address, struct listeners *out, char *mess
     uint16_t port;
     if (!address_parse(address, true, host, &port, message))
         return ERR_IO;
-    /* [::] gets a socket for each family.  That also works where IPv6 is disabled, and IPv4 clients
-     * keep their own addresses in logs and limits. */
+    /* For the wildcard [::], bind one IPv4 socket and one IPv6 socket.  That also works where IPv6
+     * is disabled.  And IPv4 clients appear with plain IPv4 addresses in logs and limits, not with
+     * IPv6-mapped ones. */
     bool both_families = address[0] == '[' && address_is_any(address);
     struct addrinfo *infos = resolve(both_families ? NULL : host, message);
     if (infos == NULL)
         return ERR_NOT_FOUND;
     int error = bind_all(infos, port, out);
-    /* The kernel's choice for the first address may be taken on the second: ask again. */
+    /* With port 0, the kernel picks a port that is free on the first address.  That port may be in
+     * use on the host's second address, so try again. */
     for (int i = 0; i < PORT_TRIES && port == 0 && error == EADDRINUSE; i++)
         error = bind_all(infos, port, out);
     freeaddrinfo(infos);
@@ -204,7 +212,8 @@ static enum err bind_list(const char *list, struct listeners *out, char *message
     return OK;
 }
 
-/* Fails if another process has started to listen since the sockets were bound. */
+/* Starts listening on the bound sockets.  This fails if another process has begun to listen on one
+ * of the addresses since our bind(). */
 static enum err listen_all(struct listeners *listeners, char *message)
 {
     for (unsigned i = 0; i < listeners->n; i++)
@@ -232,8 +241,9 @@ enum err address_listen(const char *list, struct listeners *out, char *message)
     return err == OK ? listen_all(out, message) : err;
 }
 
-/* The first socket was bound exclusively and made shareable only afterwards, so a second process
- * started by mistake still finds the address in use. */
+/* The sockets in `others` were bound without SO_REUSEPORT, and get that option only here.  A second
+ * node that is started by mistake also binds without the option, so it still finds the address in
+ * use. */
 enum err address_listen_shared(const struct listeners *others, struct listeners *out, char *message)
 {
     out->n = 0;

@@ -1,4 +1,4 @@
-/* listen.h - from "host:port" to sockets. */
+/* listen.h - opens the listening sockets for a list of host:port addresses. */
 #ifndef HTTP_LISTEN_H
 #define HTTP_LISTEN_H
 
@@ -9,16 +9,19 @@
 enum { ADDRESS_SOCKETS_MAX = 8 };
 
 struct listeners {
-    int fds[ADDRESS_SOCKETS_MAX]; /* bound and listening, non-blocking, close-on-exec */
+    int fds[ADDRESS_SOCKETS_MAX]; /* The sockets are listening, non-blocking and close-on-exec. */
     unsigned n;
-    uint16_t port; /* the last one bound: the kernel's choice if 0 was asked for */
+    /* The port of the last address in the list.  If that address asked for port 0, this is the
+     * kernel's choice. */
+    uint16_t port;
 };
 
-/* Listens on each host:port of a list with commas, and on every address that a host has
- * ("localhost" is 127.0.0.1 and ::1).  The errors are those of http_server_new. */
+/* Listens on each host:port of a comma-separated list, and on every IP address of each host
+ * ("localhost" is 127.0.0.1 and ::1).  Returns the errors that http.h describes for
+ * http_server_new. */
 MUST_CHECK enum err address_listen(const char *list, struct listeners *out, char *message);
-/* Listens on the same addresses as existing sockets of this process; the kernel distributes the
- * connections.  Other processes remain locked out. */
+/* Opens more listening sockets on the same addresses as `others`, for another thread of this
+ * process.  The kernel distributes new connections among the sockets. */
 MUST_CHECK enum err address_listen_shared(const struct listeners *others, struct listeners *out,
                                           char *message);
 

@@ -1,4 +1,9 @@
-/* server.c - the HTTP server: creation, listening, and passing requests to the handler. */
+/* server.c - creates and stops the HTTP server, and passes each request that evhttp has parsed to
+ * the handler.
+ *
+ * evhttp only parses HTTP/1 requests and frames the responses.  Accepting, reading, limits and
+ * timeouts are our own code.  server_state.h shows the path of a request through the files of this
+ * folder. */
 #include "connection.h"
 #include "evhttp_internals.h"
 #include "evict.h"
@@ -27,7 +32,8 @@
 enum { IO_SIZE = 64 * 1024, IO_SIZE_LARGE = 1024 * 1024 };
 _Static_assert((int)IO_SIZE >= (int)TLS_RECORD_MAX, "tls_read fills the read buffer");
 
-/* By default evhttp prints warnings that any client can cause. */
+/* Any client can cause a warning from evhttp, and so could flood the log.  Only libevent's errors
+ * are logged above the debug level. */
 static void on_libevent_log(int severity, const char *message)
 {
     if (severity == EVENT_LOG_ERR)
@@ -48,14 +54,15 @@ static void on_accept_error(struct evconnlistener *listener, void *arg)
     struct http_server *server = arg;
     int error = EVUTIL_SOCKET_ERROR();
     (void)listener;
-    /* Usually out of descriptors: the next accept would fail, too, in a busy loop.  The next tick,
-     * or the next connection that ends, resumes accepting. */
+    /* The process is usually out of file descriptors.  The next accept would fail too, in a busy
+     * loop, so pause.  Accepting resumes at the next timer tick, or when a connection ends. */
     log_recurring(LOG_LEVEL_WARN, "accepting paused", "error=\"%s\" open=%llu", strerror(error),
                   (unsigned long long)server->stats.connections_open);
     accept_pause(server);
 }
 
-/* evhttp asks for the bufferevent of the socket that connection_new passes to it. */
+/* evhttp calls this to get the bufferevent for a new socket.  connection_new has already created
+ * the bufferevent. */
 static struct bufferevent *on_accepted(struct event_base *base, void *arg)
 {
     const struct http_server *server = arg;
@@ -85,7 +92,9 @@ static void on_request(struct evhttp_request *ev, void *arg)
         server->by_fd[bufferevent_getfd(evhttp_connection_get_bufferevent(evcon))];
     struct refusal refusal;
     ASSERT(connection->evcon == evcon && connection->request == NULL);
-    if (connection->phase != PHASE_HANDLING) { /* evhttp and the filter disagree on its end */
+    /* evhttp considers the request complete, but our input filter does not.  The two have read the
+     * bytes differently, so the connection cannot be trusted. */
+    if (connection->phase != PHASE_HANDLING) {
         connection_abort(connection);
         return;
     }
@@ -119,8 +128,8 @@ static void start_listening(struct http_server *server, const struct listeners *
     server->listeners = *listeners;
 }
 
-/* The input filter enforces the limits; evhttp's own are a little higher, as a second line of
- * defence. */
+/* Our input filter enforces the size limits.  evhttp's own limits are set a little higher, as a
+ * second line of defence. */
 static void set_up_evhttp(struct http_server *server)
 {
     server->evhttp = evhttp_new(server->base);
@@ -128,7 +137,8 @@ static void set_up_evhttp(struct http_server *server)
     evhttp_set_max_headers_size(server->evhttp,
                                 (ev_ssize_t)server->config.headers_max + REQUEST_LINE_MAX + 1024);
     evhttp_set_max_body_size(server->evhttp, (ev_ssize_t)server->config.body_max + 1024);
-    evhttp_set_allowed_methods(server->evhttp, UINT16_MAX); /* the handler answers 405 */
+    /* Let every method through, so that the handler can answer 405 with a JSON body. */
+    evhttp_set_allowed_methods(server->evhttp, UINT16_MAX);
     evhttp_set_default_content_type(server->evhttp, NULL);
     evhttp_set_bevcb(server->evhttp, on_accepted, server);
     evhttp_set_gencb(server->evhttp, on_request, server);

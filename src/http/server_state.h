@@ -1,14 +1,18 @@
-/* server_state.h - the HTTP server and its connections, as the files of this folder see them.
+/* server_state.h - the structs of the HTTP server, which the files of this folder share.
  *
- * A request's path: bufferevent input -> input_filter.c (evhttp sees only validated input) ->
- * evhttp's parser -> server.c -> the handler -> reply.c, stream.c or tunnel.c.  Files further down
- * that path use those further up; below all of them is connection.c.
+ * An HTTP/1 request takes this path:
  *
- * The phases of a connection:
+ *   1. connection.c reads the socket into the bufferevent's input.
+ *   2. input_filter.c validates the new bytes, so that evhttp sees only valid input.
+ *   3. evhttp parses the request, and server.c passes it to the handler.
+ *   4. The handler answers through reply.c, stream.c or tunnel.c.
  *
- *     IDLE -> HEAD -> BODY -> HANDLING -> WRITING -> IDLE, or CLOSING
- *              |                 |
- *              H2 (the preface)  TUNNEL (status 101) */
+ * Meanwhile the connection goes through these phases:
+ *
+ *   IDLE -> HEAD -> BODY -> HANDLING -> WRITING -> IDLE, or CLOSING
+ *            |                 |
+ *            |                 +-> TUNNEL, if the response has status 101
+ *            +-> H2, if the client sends the preface of HTTP/2 */
 #ifndef HTTP_SERVER_STATE_H
 #define HTTP_SERVER_STATE_H
 
@@ -31,69 +35,108 @@
 #include <event2/http.h>
 
 enum phase {
-    PHASE_IDLE, /* nothing of a request has arrived; or the TLS handshake is under way */
-    PHASE_HEAD, /* part of a head has arrived */
+    /* The connection waits for the first byte of a request, or is in its TLS handshake. */
+    PHASE_IDLE,
+    PHASE_HEAD, /* The request line and the headers have begun to arrive, but are incomplete. */
     PHASE_BODY,
-    PHASE_HANDLING, /* the handler has the request, or gets it in this loop iteration */
-    PHASE_WRITING,  /* the response is being sent */
-    PHASE_TUNNEL,   /* no longer HTTP */
-    PHASE_H2,       /* HTTP/2 */
-    PHASE_CLOSING,  /* sends its last response, then waits for the client to close */
+    /* The request is complete.  The handler has it, or gets it in this loop iteration. */
+    PHASE_HANDLING,
+    PHASE_WRITING, /* The response is being sent. */
+    PHASE_TUNNEL,  /* The connection has switched to another protocol (tunnel.c). */
+    PHASE_H2,      /* The connection has switched to HTTP/2 (grpc/h2.c). */
+    PHASE_CLOSING, /* The server sends its last bytes, and then waits for the client to close. */
 };
 
 struct connection {
-    TAILQ_ENTRY(connection) entry; /* of server->connections */
+    TAILQ_ENTRY(connection) entry; /* Links the connection into server->connections. */
     struct http_server *server;
     struct bufferevent *bev;
     struct evhttp_connection *evcon;
     struct evhttp_callbacks evhttp;
-    struct event *readable; /* see connection.c */
+    /* Fires when the socket has input.  We read the socket ourselves, because libevent would take
+     * only 4 KiB at a time. */
+    struct event *readable;
     struct evbuffer_cb_entry *input_watch;
     int fd;
-    bool secure;                             /* TLS */
-    unsigned long tls_error;                 /* why tls_read failed, or 0 */
-    unsigned tls_version;                    /* of the settings that accepted the client */
-    char common_name[IDENTITY_NAME_MAX + 1]; /* of its certificate, once it was asked for */
+    bool secure;             /* True if the connection uses TLS. */
+    unsigned long tls_error; /* OpenSSL's error code if tls_read has failed, otherwise 0. */
+    /* The value of tls_version() when the client's certificate or key was last checked.  If the
+     * value changes, the TLS files were reloaded and the client is checked again. */
+    unsigned tls_version;
+    /* Caches the common name of the client's certificate.  It is empty until a handler asks for
+     * it. */
+    char common_name[IDENTITY_NAME_MAX + 1];
 
-    /* While `is_stranger` is set, the socket is read only in steps of server->strangers. */
+    /* A stranger is a connection that is in its TLS handshake, or has not yet proved on the raft
+     * port that it belongs to a member.  Its socket is read only when server->strangers gives it a
+     * turn.  Each such read is called a step (stranger_queue.h). */
     bool is_stranger;
     struct stranger stranger;
-    unsigned steps;     /* that it has had as a stranger */
-    uint64_t queued_ms; /* when it last began to wait for a step */
-    /* When it was accepted, plus the time that it waited for its first STEPS_TO_PROVE steps. */
+    unsigned steps;     /* Counts the connection's steps, up to STEPS_TO_PROVE. */
+    uint64_t queued_ms; /* The time at which the connection last entered the strangers' queue. */
+    /* Eviction measures a stranger's idle time from this moment.  It starts as the time of the
+     * accept, and moves forward by the time that our queue has delayed the first STEPS_TO_PROVE
+     * reads. */
     uint64_t stranger_since_ms;
 
     enum phase phase;
-    uint64_t since_ms;              /* when the phase began, or its last progress */
-    struct http_request *request;   /* the one that the handler has */
-    struct evhttp_request *unended; /* WRITING: a stream that ends once all is written */
-    void (*on_close)(void *arg);    /* of a stream or tunnel */
+    /* The time at which the phase began, or last made progress.  Timeouts count from here. */
+    uint64_t since_ms;
+    /* The HTTP/1 request that is being handled or answered, or NULL. */
+    struct http_request *request;
+    /* A streamed response without chunks leaves its request here.  evhttp_send_reply_end is called
+     * for the request once all output is written. */
+    struct evhttp_request *unended;
+    /* A streamed response, a tunnel or HTTP/2 sets this callback to learn that the connection has
+     * ended. */
+    void (*on_close)(void *arg);
     void *on_close_arg;
-    struct h2 *h2;      /* H2 */
-    bool in_use;        /* H2: its handlers are running, so it must not be closed for others */
-    bool shut;          /* CLOSING: the last response is sent */
-    bool input_closed;  /* CLOSING: the client sends no more, but may still read */
-    uint64_t unwritten; /* WRITING: output left at the last tick; TLS: bytes written until then */
+    struct h2 *h2; /* The HTTP/2 session, which exists only in PHASE_H2 and while it closes. */
+    /* True while handlers run for this HTTP/2 connection.  Eviction must not free the connection
+     * under them. */
+    bool in_use;
+    /* In PHASE_CLOSING, true once all output is sent and our side of the socket is shut down. */
+    bool shut;
+    /* In PHASE_CLOSING, true if the client has shut down its sending side.  It may still read. */
+    bool input_closed;
+    /* In PHASE_WRITING, each timer tick compares this value to see whether the client still reads.
+     * It holds the number of unsent bytes at the previous tick, or with TLS the total bytes
+     * written. */
+    uint64_t unwritten;
 
-    struct head head;            /* of the current request */
-    uint64_t body_left;          /* BODY, with a length */
-    struct chunk_scanner chunks; /* BODY, chunked */
-    uint64_t body_size;          /* received so far, plus a large head */
-    uint64_t body_grew_ms;       /* when that last passed a multiple of SMALL_BODY_MAX */
-    size_t buffered;             /* its bytes in server->buffered */
-    uint64_t address_client;     /* what config.client_of returned */
-    uint64_t client;             /* that holds it and its bytes in the server's budgets */
-    bool gives_way;              /* it closes after its next response, for other clients */
-    bool trusted;                /* http_request_trust */
-    bool may_pause;              /* its stream has no write timeout */
-    bool streaming;              /* it carries a live stream, or gRPC calls */
-    bool cancelled;              /* HANDLING: the handler was asked to answer soon, and will */
+    struct head head; /* What the request line and the headers of the current request say. */
+    /* In PHASE_BODY, the bytes that are still missing from a body with a Content-Length. */
+    uint64_t body_left;
+    struct chunk_scanner chunks; /* In PHASE_BODY, the state of the validation of a chunked body. */
+    /* The body bytes received so far.  A head larger than SMALL_BODY_MAX is included. */
+    uint64_t body_size;
+    /* The time at which `body_size` last passed a multiple of SMALL_BODY_MAX. */
+    uint64_t body_grew_ms;
+    size_t buffered; /* The bytes that this connection contributes to server->buffered. */
+    /* The client number (budget.h) that config.client_of gave to the connection's IP address. */
+    uint64_t address_client;
+    /* The client that the server's budgets count this connection and its bytes against.  It starts
+     * as `address_client`, and changes when a request authenticates. */
+    uint64_t client;
+    /* True if eviction has chosen this busy connection: it closes after its next response. */
+    bool gives_way;
+    /* True if the handler has identified the sender as a cluster member (http_request_trust). */
+    bool trusted;
+    bool may_pause; /* True if the current streamed response is exempt from the write timeout. */
+    /* True while the connection carries a streamed response of unknown length, or HTTP/2
+     * streams. */
+    bool streaming;
+    /* True if eviction has asked the handler to answer the current request soon, and the handler
+     * has agreed. */
+    bool cancelled;
 };
 
 struct http_server {
     struct event_base *base;
     struct evhttp *evhttp;
-    struct http_config config; /* `address` and `port_owner` are no longer valid */
+    /* A copy of the caller's configuration.  Its pointers `address` and `port_owner` must not be
+     * used after http_server_new. */
+    struct http_config config;
     int priority, stranger_priority;
     http_handler_fn *handler;
     http_error_body_fn *error_body;
@@ -102,52 +145,79 @@ struct http_server {
     struct evhttp_bound_socket *sockets[ADDRESS_SOCKETS_MAX];
     struct listeners listeners;
     struct accept_callback evhttp_accept;
-    struct bufferevent *accepted;      /* during that call: for the socket */
-    LIST_HEAD(, silent_socket) silent; /* not passed to evhttp yet (first_byte.c) */
+    /* connection_new leaves the new socket's bufferevent here, and evhttp fetches it through
+     * on_accepted in server.c. */
+    struct bufferevent *accepted;
+    /* Accepted sockets that wait for their first byte, which shows whether they use TLS
+     * (first_byte.c). */
+    LIST_HEAD(, silent_socket) silent;
     uint32_t n_silent;
     bool stopping;
-    bool paused_by_owner; /* do not accept yet */
-    bool paused;          /* not accepting: at the limit, or out of descriptors */
+    bool paused_by_owner; /* True between http_server_pause and http_server_resume. */
+    /* True while the server does not accept: because of `paused_by_owner`, the connection limit, or
+     * a failed accept. */
+    bool paused;
     unsigned accepts_in_burst;
-    struct event *burst_pause; /* ends the pause after a burst of accepts (connection.c) */
+    /* Accepting pauses for one loop iteration after each burst of accepts.  This timer ends the
+     * pause. */
+    struct event *burst_pause;
     struct stranger_queue strangers;
 
     TAILQ_HEAD(, connection) connections;
     struct connection **by_fd;
     size_t by_fd_size;
-    size_t io_size; /* of one read or write, and of read_buffer */
+    size_t io_size; /* The size of `read_buffer`, and the most bytes in one read or write. */
     void *read_buffer;
-    struct event *at_limit; /* activated when accepting pauses */
-    struct event *tick;     /* the one timer */
-    uint64_t now_ms;        /* of the last tick: precise enough for deadlines */
+    /* Starts an eviction of connections.  It is activated when accepting pauses at a limit. */
+    struct event *at_limit;
+    /* The periodic timer that checks the timeouts of all connections (timeouts.c). */
+    struct event *tick;
+    /* The monotonic time of the last tick, which is precise enough for timeouts. */
+    uint64_t now_ms;
     unsigned ticks;
-    char date[40];                /* of the last tick, for the Date header */
-    uint64_t handshake_logged_ms; /* when a failed one was logged last, and how many failed since */
+    char date[40]; /* The value of the Date header, updated at each tick. */
+    /* Failed TLS handshakes are logged at a limited rate.  These two fields hold the time of the
+     * last such log line, and the number of failures since then. */
+    uint64_t handshake_logged_ms;
     uint32_t handshakes_failed;
-    size_t buffered; /* by connections: large bodies and unsent responses */
+    /* The bytes that all connections hold in large request bodies and large unsent responses. */
+    size_t buffered;
     struct budget connection_budget, own_byte_budget, *byte_budget;
-    uint64_t paused_ms;   /* when accepting paused, or connections were last asked to give way */
-    size_t buffered_peak; /* since memory was last given back */
-    uint64_t period_ms, period_requests; /* when the current period of evict.c began */
+    /* The time at which accepting paused, or at which eviction last told busy connections to
+     * close. */
+    uint64_t paused_ms;
+    /* The highest estimate of the connections' memory since evict_trim last returned memory to the
+     * system. */
+    size_t buffered_peak;
+    /* evict_trim counts requests in periods of ten seconds.  These fields hold the time and
+     * stats.requests at the start of the current period. */
+    uint64_t period_ms, period_requests;
     struct http_stats stats;
 };
 
 struct http_request {
     bool answered;
-    bool secure;                   /* it arrived through TLS */
-    struct http_server *server;    /* valid while `connection` is */
-    struct connection *connection; /* NULL once it is gone */
-    struct evhttp_request *ev;     /* owned by this request once the connection is gone */
-    struct h2_stream *stream;      /* instead of `ev`, with `body`; or NULL */
+    bool secure;                /* True if the request arrived through TLS. */
+    struct http_server *server; /* Use `server` only while `connection` is not NULL. */
+    /* Becomes NULL when the connection ends before the request is freed. */
+    struct connection *connection;
+    /* evhttp's request, or NULL for HTTP/2.  evhttp owns it, unless the connection ends before the
+     * reply; then reply_drop frees it. */
+    struct evhttp_request *ev;
+    /* The HTTP/2 stream, or NULL for HTTP/1.  Only HTTP/2 requests use the field `body`. */
+    struct h2_stream *stream;
     struct slice body;
-    struct header_list headers; /* borrowed from `stream`; with `ev`, only name_sizes is set */
+    /* For HTTP/2, the headers, borrowed from `stream`.  For HTTP/1 the headers are in `ev`, and
+     * only `headers.name_sizes` is set, to speed up lookups. */
+    struct header_list headers;
     enum http_method method;
     struct slice target, path;
-    char peer[HTTP_PEER_MAX]; /* the client's address, which stays when the connection is gone */
+    /* The client's IP address as text.  It is a copy, so that it outlives the connection. */
+    char peer[HTTP_PEER_MAX];
     uint64_t address_client;
     void *user;
     struct query query;
-    unsigned char space[]; /* decoded path and query */
+    unsigned char space[]; /* Holds the decoded bytes that `path` and `query` point to. */
 };
 
 #endif

@@ -1,7 +1,9 @@
-/* stranger_queue.c - serves waiting strangers in short turns, one turn for each loop iteration.
+/* stranger_queue.c - reads the sockets of connections that are not yet trusted ("strangers"), in
+ * one short turn for each loop iteration.  stranger_queue.h explains why.
  *
- * A turn is a timer without a delay at the lowest priority.  libevent activates timers after the
- * sockets of the same poll, so the turn runs after the clients that were ready, and always runs. */
+ * A turn is a timer without a delay, at the lowest priority.  libevent activates timers after the
+ * sockets of the same poll.  So the turn runs after the clients that were ready, and busy clients
+ * cannot starve it. */
 #include "stranger_queue.h"
 
 #include <holdfast/clock.h>
@@ -13,13 +15,15 @@
 #include <sys/param.h>
 
 enum {
-    /* A turn may last half as long as the rest of the iteration did.  So on a busy loop strangers
-     * get a third of the time, and on an idle loop they get one step between two polls. */
+    /* The queue's turn may last half as long as the other work of the same loop iteration took.  So
+     * on a busy loop, the queued connections get a third of the time.  On an idle loop, they get
+     * one socket read between two polls. */
     OTHER_WORK_PER_TURN = 2,
     TURN_MAX_US = 5000,
 };
 
-/* An IPv6 host can choose among all addresses of its /64 network, so only that prefix counts. */
+/* Hashes a source address to one of the queue's waiting lines.  An IPv6 host can choose among all
+ * addresses of its /64 network, so only that prefix is hashed. */
 static unsigned line_of(const struct sockaddr *source)
 {
     const uint64_t fibonacci_multiplier = UINT64_C(0x9e3779b97f4a7c15);
@@ -60,7 +64,8 @@ void stranger_queue_remove(struct stranger_queue *queue, struct stranger *strang
     queue->n_waiting--;
 }
 
-/* The queue must not be empty. */
+/* Removes and returns the first connection of the next line that is not empty.  The queue must not
+ * be empty. */
 static struct stranger *take_next(struct stranger_queue *queue)
 {
     struct stranger *stranger = NULL;
@@ -72,7 +77,8 @@ static struct stranger *take_next(struct stranger_queue *queue)
     return stranger;
 }
 
-/* A step cannot be divided, so the last step of a turn overruns the turn's time. */
+/* Serves waiting connections until the time for this loop iteration is used up.  The work for one
+ * connection cannot be interrupted, so the last one served may overrun that time. */
 static void on_turn(evutil_socket_t fd, short what, void *arg)
 {
     struct stranger_queue *queue = arg;

@@ -1,8 +1,9 @@
-/* timeouts.c - the timeouts of all connections, checked by one periodic tick.
+/* timeouts.c - checks the timeouts of all connections from one periodic timer, the "tick".
  *
- * evhttp has only inactivity timeouts, which a client avoids by sending a byte now and then.  Here
- * each phase has a deadline.  Its precision is the interval of the tick, an eighth of the shortest
- * deadline, so a request needs neither a timer nor the current time. */
+ * evhttp has only inactivity timeouts, which a client can avoid by sending a byte now and then.
+ * Here each phase of a request has a deadline instead.  The timer ticks at least eight times within
+ * the shortest timeout, which is precise enough.  So a request needs no timer of its own, and never
+ * reads the clock. */
 #include "timeouts.h"
 
 #include "connection.h"
@@ -24,8 +25,11 @@ enum {
     INTERVAL_MIN_MS = 5,
     INTERVAL_MAX_MS = 500,
     LINGER_MS = 2000,
-    TICKS_PER_CHECK = 8,        /* whether a client is still there */
-    TICKS_PER_EXPIRY_CHECK = 4, /* of its certificate */
+    /* Checking that a client is still there costs a system call, so each connection is checked only
+     * once in this many ticks. */
+    TICKS_PER_CHECK = 8,
+    /* A client's certificate is checked for expiry once in this many ticks. */
+    TICKS_PER_EXPIRY_CHECK = 4,
 };
 
 static uint32_t interval_ms(const struct http_config *config)
@@ -55,8 +59,9 @@ static void abort_timed_out(struct connection *connection)
     connection_abort(connection);
 }
 
-/* Nothing is read while a request is handled, so libevent does not notice it.  A client that has
- * only shut down its sending side looks the same. */
+/* Asks the kernel whether the client has closed the connection.  We do not read the socket while a
+ * request is handled or answered, so we would not notice otherwise.  A client that has only shut
+ * down its sending side also counts as closed. */
 static bool has_hung_up(const struct connection *connection)
 {
     struct pollfd poll_fd = { .fd = connection->fd, .events = POLLRDHUP };
@@ -68,9 +73,12 @@ static bool is_check_due(const struct connection *connection)
     return (connection->server->ticks + (unsigned)connection->fd) % TICKS_PER_CHECK == 0;
 }
 
-/* The kernel sends no keepalives while data is in flight or waits for the client's window, and
- * retries for many minutes.  TCP_USER_TIMEOUT would also end a live client that does not read.
- * Such a client answers each probe, however rare they have become. */
+/* Returns true if the client's machine has stopped answering at the TCP level.
+ *
+ * TCP keepalive does not cover this case: while data is in flight or waits for the client's receive
+ * window, the kernel sends no keepalives, and retries for many minutes.  TCP_USER_TIMEOUT would
+ * also disconnect a live client that merely does not read.  A live client answers each window
+ * probe, so we require several unanswered probes or retransmissions, and a long silence. */
 static bool has_vanished(const struct connection *connection)
 {
     struct tcp_info info = { 0 };
@@ -79,13 +87,15 @@ static bool has_vanished(const struct connection *connection)
            MIN(info.tcpi_last_ack_recv, info.tcpi_last_data_recv) >= TCP_SILENCE_MS;
 }
 
-/* A client may read slowly, but must read, unless its stream may pause. */
+/* Enforces the write timeout.  A client may read its response slowly, but is disconnected if it
+ * reads nothing for `write_timeout_ms`.  Streams with `may_pause` are exempt. */
 static void check_output(struct connection *connection)
 {
     struct http_server *server = connection->server;
     size_t left = connection_unsent(connection);
     bool waits_for_us = connection->on_close != NULL && left == 0;
-    /* TLS removes a large piece from the output when all of it is written. */
+    /* With TLS, the output buffer shrinks only when a large piece has been written completely.  So
+     * measure progress by the bytes written to the socket instead. */
     uint64_t progress = connection->secure ? tls_written(connection->bev) : left;
     if (waits_for_us && is_check_due(connection) && has_hung_up(connection)) {
         connection_abort(connection);
@@ -101,8 +111,9 @@ static void check_output(struct connection *connection)
 static void check_pending_request(struct connection *connection, uint64_t passed_ms)
 {
     struct http_server *server = connection->server;
-    /* No request: evhttp does not consider it complete, though the input filter does.  Otherwise
-     * the handler has its own deadline. */
+    /* Without a request, our input filter considers the request complete but evhttp still waits for
+     * more, so time the connection out.  A request that has reached the handler needs no timeout
+     * here, because the handler has its own deadline. */
     if (connection->request == NULL) {
         if (passed_ms > server->config.headers_timeout_ms)
             abort_timed_out(connection);
@@ -118,10 +129,13 @@ static void check_deadline(struct connection *connection, uint64_t at_ms)
 {
     const struct http_config *config = &connection->server->config;
     uint64_t passed = at_ms > connection->since_ms ? at_ms - connection->since_ms : 0;
-    /* In the other phases, `passed` counts from something that the client has done. */
+    /* Decide whether the client might have vanished.  In the first three phases named here, our own
+     * activity can keep `passed` small.  In the others, a small `passed` means that the client has
+     * sent something recently. */
     bool may_be_silent = connection->phase == PHASE_WRITING || connection->phase == PHASE_H2 ||
                          connection->phase == PHASE_TUNNEL || passed >= TCP_PROBE_MS;
-    /* From here on it looks like a client that has hung up, which each phase handles. */
+    /* After the shutdown, a vanished client looks like a client that has closed the connection.
+     * The code for each phase already handles that. */
     if (may_be_silent && is_check_due(connection) && has_vanished(connection))
         (void)shutdown(connection->fd, SHUT_RDWR);
     switch (connection->phase) {
@@ -155,13 +169,14 @@ static void check_deadline(struct connection *connection, uint64_t at_ms)
     }
 }
 
-/* Rechecks a TLS client after a reload, and when its certificate expires. */
+/* Returns false if a TLS connection must be closed: the client's certificate has expired, or
+ * reloaded TLS files no longer accept the client. */
 static bool is_still_accepted(struct connection *connection)
 {
     struct tls *tls = connection->server->config.tls;
     unsigned version = tls_version(tls);
-    /* A node whose certificate expires keeps its connections; otherwise the cluster would stop at
-     * that moment. */
+    /* Cluster members (`trusted`) keep their connections when their certificate expires.  Otherwise
+     * the whole cluster would stop at that moment. */
     if (!connection->trusted &&
         (connection->server->ticks + (unsigned)connection->fd) % TICKS_PER_EXPIRY_CHECK == 0 &&
         tls_has_expired(connection->bev))
@@ -180,8 +195,9 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
     (void)fd, (void)what;
     update_time(server);
     server->ticks++;
-    /* What arrived while the loop stalled is not read yet: that time counts only from the next
-     * tick on. */
+    /* A late tick means that the event loop was stalled, and that input which arrived meanwhile is
+     * still unread.  Clients must not time out for our stall, so a late tick checks the deadlines
+     * against the time of the previous tick. */
     bool is_late = server->now_ms - previous_ms > 2 * (uint64_t)interval_ms(&server->config);
     for (struct connection *c = TAILQ_FIRST(&server->connections); c != NULL; c = next) {
         next = TAILQ_NEXT(c, entry);

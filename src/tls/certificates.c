@@ -1,4 +1,8 @@
-/* certificates.c - contexts that prove an identity by certificates. */
+/* certificates.c - builds OpenSSL contexts that authenticate with X.509 certificates.
+ *
+ * It loads our certificate and private key, the certificate authority (CA) and the revocation list,
+ * and explains the usual mistakes in those files.  After a reload, it can verify the other side of
+ * an open connection again. */
 #include "tls_private.h"
 
 #include <holdfast/blob.h>
@@ -16,7 +20,8 @@
 
 /* ---- reading the files */
 
-/* OpenSSL would ask on the terminal. */
+/* OpenSSL calls this for an encrypted private key.  Without this callback, OpenSSL would ask for
+ * the passphrase on the terminal.  Setting *asked lets the caller explain the failure. */
 static int refuse_passphrase(char *out, int size, int writing, void *asked)
 {
     (void)out, (void)size, (void)writing;
@@ -70,8 +75,10 @@ static bool load_identity(SSL_CTX *context, const struct tls_files *files, char 
     return false;
 }
 
-/* A list that is out of date still names certificates that are revoked, and a CA without a list has
- * revoked none.  Refusing all connections until there is a new list would stop the cluster. */
+/* OpenSSL calls this during certificate verification.  It overrides two errors about the
+ * certificate revocation list (CRL).  An expired CRL is still used, and a CA without a CRL is taken
+ * to have revoked nothing.  Refusing all connections until there is a new CRL would stop the
+ * cluster. */
 static int on_verified(int good, X509_STORE_CTX *verification)
 {
     int error = X509_STORE_CTX_get_error(verification);
@@ -98,11 +105,14 @@ static bool load_ca(SSL_CTX *context, const struct tls_files *files, bool server
         if (lookup == NULL || (X509_load_crl_file(lookup, files->crl, X509_FILETYPE_PEM) <= 0 &&
                                X509_load_crl_file(lookup, files->crl, X509_FILETYPE_ASN1) <= 0))
             return tls_reject(why, "cannot read the certificate revocation list", files->crl);
-        ERR_clear_error(); /* of the first format */
-        /* Revoking an intermediate CA revokes all that it has issued. */
+        /* If the list is in DER format, the attempt to read it as PEM has left an error behind. */
+        ERR_clear_error();
+        /* Check the whole chain against the list, so that revoking an intermediate CA revokes all
+         * certificates that it has issued. */
         X509_STORE_set_flags(store, X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL);
     }
-    /* Between nodes both sides are servers: a client-only certificate cannot join a cluster. */
+    /* Between nodes, require a server certificate from both sides.  Otherwise the holder of a
+     * client certificate from the same CA could join the cluster. */
     if (files->both && SSL_CTX_set_purpose(context, X509_PURPOSE_SSL_SERVER) != 1)
         return tls_reject(why, "cannot use the CA's certificate", files->ca);
     int mode = SSL_VERIFY_PEER;
@@ -112,7 +122,8 @@ static bool load_ca(SSL_CTX *context, const struct tls_files *files, bool server
     return true;
 }
 
-/* Every client would refuse it. */
+/* Fails if our certificate may not be used by a server.  Every client would refuse such a
+ * certificate, so report the mistake when the files are loaded. */
 static bool check_server_purpose(SSL_CTX *context, const struct tls_files *files, char *why)
 {
     if (X509_check_purpose(SSL_CTX_get0_certificate(context), X509_PURPOSE_SSL_SERVER, 0) == 1)

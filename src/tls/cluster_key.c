@@ -1,8 +1,10 @@
-/* cluster_key.c - contexts whose connections prove that both sides know a key.
+/* cluster_key.c - builds OpenSSL contexts that authenticate with a cluster key, a secret that all
+ * nodes share.
  *
- * TLS 1.3 takes it as an external pre-shared key: OpenSSL is handed a synthetic session, with the
- * key as its secret.  The name of a key, which travels in plain text, is derived from its
- * digest. */
+ * The key is used as an external pre-shared key of TLS 1.3.  OpenSSL takes such a key in the form
+ * of a session, so we build a session with the key as its secret for each handshake.  The client
+ * tells the server which key it uses by sending the key's name in plain text.  The name is derived
+ * from a SHA-256 digest of the key, so it does not reveal the key. */
 #include "tls_private.h"
 
 #include <holdfast/base64.h>
@@ -19,7 +21,8 @@
 
 enum { KEYS_MAX = 2, SECRET_SIZE = 32, NAME_SIZE = 8, FILE_MAX = 4096 };
 
-static const char MARK[] = "hfk1_"; /* begins a line with a key */
+/* In the key file, each key is a line that begins with this prefix. */
+static const char MARK[] = "hfk1_";
 
 struct cluster_key {
     unsigned char secret[SECRET_SIZE], name[NAME_SIZE];
@@ -30,7 +33,8 @@ struct cluster_keys {
     struct cluster_key at[KEYS_MAX];
 };
 
-/* Slots in OpenSSL's objects: the keys of a context, and the name of a connection's key. */
+/* The indexes under which we attach data to OpenSSL's objects ("ex_data").  A context stores its
+ * keys under `keys_index`, and a connection stores the name of its key under `name_index`. */
 static int keys_index, name_index;
 static pthread_once_t once = PTHREAD_ONCE_INIT;
 
@@ -56,7 +60,7 @@ static void make_indexes(void)
     require_memory(keys_index >= 0 && name_index >= 0);
 }
 
-/* ---- the file */
+/* ---- reading the key file */
 
 static bool read_key(const char *line, size_t size, struct cluster_key *out)
 {
@@ -139,8 +143,9 @@ static const struct cluster_key *find(const struct cluster_keys *keys, const voi
     return NULL;
 }
 
-/* On the server: the client names a key.  An unknown one is not an error for OpenSSL; the handshake
- * fails later, since there is no certificate. */
+/* On the server, OpenSSL calls this with the name of the key that the client offers.  For an
+ * unknown name, we report success without a session.  The handshake then fails later, because the
+ * server has no certificate to fall back on. */
 static int on_find_session(SSL *connection, const unsigned char *name, size_t size,
                            SSL_SESSION **out)
 {
@@ -150,7 +155,9 @@ static int on_find_session(SSL *connection, const unsigned char *name, size_t si
     return key == NULL || make_session(connection, key, out);
 }
 
-/* On the client.  `digest` is set when the server asked for another hash. */
+/* On the client, OpenSSL calls this to get the key to offer.  If the server has asked for a second
+ * hello, `digest` is the hash that the server chose.  Our keys work only with SHA-256, so no key is
+ * offered for another hash. */
 static int on_use_session(SSL *connection, const EVP_MD *digest, const unsigned char **name,
                           size_t *size, SSL_SESSION **out)
 {
@@ -174,7 +181,8 @@ SSL_CTX *cluster_key_context(const struct tls_files *files, bool server, char *w
         SSL_CTX_free(context);
         return NULL;
     }
-    /* With SHA-384 a server would ignore the key. */
+    /* Allow only a cipher suite with SHA-256.  If a suite with SHA-384 were chosen, the server
+     * would ignore the pre-shared key. */
     if (SSL_CTX_set_ciphersuites(context, "TLS_AES_128_GCM_SHA256") != 1) {
         tls_reject(why, "OpenSSL rejects the settings for", path);
         SSL_CTX_free(context);
@@ -183,7 +191,8 @@ SSL_CTX *cluster_key_context(const struct tls_files *files, bool server, char *w
     if (server) {
         SSL_CTX_set_psk_find_session_callback(context, on_find_session);
     } else {
-        /* No certificate is trusted: a server without the key cannot show one instead. */
+        /* Require verification, but trust no CA.  Otherwise a server without the key could get
+         * accepted by presenting any certificate. */
         SSL_CTX_set_verify(context, SSL_VERIFY_PEER, NULL);
         SSL_CTX_set_psk_use_session_callback(context, on_use_session);
     }

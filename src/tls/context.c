@@ -1,9 +1,10 @@
 /* context.c - the OpenSSL settings that certificates and cluster keys share: protocol versions,
  * ciphers and ALPN.
  *
- * A new context starts with the system's policy from openssl.cnf, and OpenSSL's setters replace
- * that policy.  So this file only narrows what the system allows: it raises the lowest version, and
- * vetoes ciphers and groups instead of setting lists of them. */
+ * A new context starts with the system's policy from openssl.cnf, and OpenSSL's setters would
+ * replace that policy.  So this file only narrows what the system allows.  It raises the lowest
+ * version, and it vetoes single ciphers and key exchange groups instead of setting lists of
+ * them. */
 #include "tls_private.h"
 
 #include <holdfast/tls.h>
@@ -20,13 +21,15 @@ bool tls_reject(char *why, const char *begin, const char *path)
     return false;
 }
 
-/* False for the connections between nodes. */
+/* Returns true for the settings of a client port, and false for those of the links between
+ * nodes. */
 static bool is_for_clients(const struct tls_files *files)
 {
     return !files->both && !path_is_set(files->cluster_key);
 }
 
-/* A proxy that offers both protocols uses the chosen one for everything, and gRPC needs HTTP/2. */
+/* Chooses the application protocol (ALPN), and prefers HTTP/2 to HTTP/1.1.  A proxy that offers
+ * both sends all its requests in the chosen protocol, and gRPC works only with HTTP/2. */
 static int choose_protocol(SSL *ssl, const unsigned char **out, unsigned char *size,
                            const unsigned char *offered, unsigned offered_size, void *arg)
 {
@@ -42,12 +45,13 @@ static int choose_protocol(SSL *ssl, const unsigned char **out, unsigned char *s
 
 /* ---- ciphers and groups */
 
-/* OpenSSL's own check, which enforces the system's security level.  It is the same for all
- * contexts, and is saved when the first one is created, before other threads use TLS. */
+/* OpenSSL's default security callback, which enforces the system's security level.  The callback is
+ * the same for all contexts.  It is saved when the first context is created, before other threads
+ * use TLS. */
 static int (*check_security_level)(const SSL *ssl, const SSL_CTX *context, int operation, int bits,
                                    int nid, void *subject, void *arg);
 
-/* Any cipher of TLS 1.3; for TLS 1.2, ECDHE with AES-GCM or ChaCha20. */
+/* Allows every cipher of TLS 1.3.  For TLS 1.2, allows only ECDHE with AES-GCM or ChaCha20. */
 static bool is_allowed_cipher(const SSL_CIPHER *cipher)
 {
     int exchange = SSL_CIPHER_get_kx_nid(cipher), encryption = SSL_CIPHER_get_cipher_nid(cipher);
@@ -57,15 +61,17 @@ static bool is_allowed_cipher(const SSL_CIPHER *cipher)
              encryption == NID_chacha20_poly1305));
 }
 
-/* The client chooses the group, and one of these costs the server many times as much as any curve.
- * A key exchange cannot be divided, so it would overrun the time that strangers may take. */
+/* We refuse key exchanges in finite-field groups.  The client chooses the group, and a finite-field
+ * group costs the server many times as much CPU as any elliptic curve.  A key exchange cannot be
+ * interrupted, so unauthenticated clients could stall the event loop with these groups. */
 static bool is_finite_field_group(int nid)
 {
     return nid == NID_ffdhe2048 || nid == NID_ffdhe3072 || nid == NID_ffdhe4096 ||
            nid == NID_ffdhe6144 || nid == NID_ffdhe8192;
 }
 
-/* OpenSSL asks this before it uses a cipher, a group, a key or a version.  0 is a veto. */
+/* OpenSSL calls this before it uses a cipher, a group, a key or a protocol version.  Returning 0
+ * forbids the use. */
 static int check_security(const SSL *ssl, const SSL_CTX *context, int operation, int bits, int nid,
                           void *subject, void *arg)
 {
@@ -91,7 +97,8 @@ static long lowest_version(SSL_CTX *context, const struct tls_files *files)
 static bool set_lowest_version(SSL_CTX *context, const struct tls_files *files, char *why)
 {
     long lowest = lowest_version(context, files);
-    long system_highest = SSL_CTX_get_max_proto_version(context); /* 0: no limit */
+    /* OpenSSL returns 0 if the system sets no highest version. */
+    long system_highest = SSL_CTX_get_max_proto_version(context);
     if (system_highest != 0 && system_highest < lowest)
         return reject(why,
                       "connections of %s need TLS %s, but MaxProtocol in openssl.cnf forbids it: "
@@ -104,7 +111,8 @@ static bool set_lowest_version(SSL_CTX *context, const struct tls_files *files, 
 
 /* ---- contexts */
 
-/* No session is resumed: the other side's certificate is verified for each connection. */
+/* Session tickets and the session cache are turned off, so that the other side's certificate is
+ * verified for each new connection. */
 SSL_CTX *context_new(const struct tls_files *files, bool server, char *why)
 {
     SSL_CTX *context = SSL_CTX_new(server ? TLS_server_method() : TLS_client_method());
@@ -125,7 +133,8 @@ SSL_CTX *context_new(const struct tls_files *files, bool server, char *why)
     SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
     if (is_for_clients(files))
         SSL_CTX_set_alpn_select_cb(context, choose_protocol, NULL);
-    /* An idle connection keeps no buffers: 19 KiB instead of 33. */
+    /* Let OpenSSL free the buffers of an idle connection.  Such a connection then takes 19 KiB
+     * instead of 33 KiB. */
     SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS);
     return context;
 }

@@ -1,4 +1,9 @@
-/* tls.c - builds TLS contexts from files, and rebuilds them when the files change. */
+/* tls.c - builds OpenSSL contexts from the configured files, and rebuilds them when the files
+ * change.
+ *
+ * A reload builds new contexts first, and replaces the old ones only if that succeeds.  So a broken
+ * file never takes the server down.  Open connections keep the context that they were created
+ * with. */
 #include <holdfast/tls.h>
 
 #include "tls_private.h"
@@ -11,7 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* ---- the files */
+/* ---- loading and reloading the files */
 
 static void stat_files(const struct tls *tls, struct stamps *out)
 {
@@ -53,7 +58,8 @@ static bool read_files(struct tls *tls, char *why)
     pthread_mutex_unlock(&tls->lock);
     atomic_store(&tls->expires, certificates_expire(server));
     atomic_fetch_add(&tls->version, 1);
-    SSL_CTX_free(old_server); /* connections have references of their own */
+    /* Each open connection has its own reference to its context, so this only drops ours. */
+    SSL_CTX_free(old_server);
     SSL_CTX_free(old_client);
     return true;
 }
@@ -78,7 +84,8 @@ static char *copy_path(const char *path)
     return path_is_set(path) ? memory_strdup(path) : NULL;
 }
 
-/* Files that must be given together. */
+/* Checks that no file is missing which the other settings need.  Returns false with the reason in
+ * `why`. */
 static bool check_files(const struct tls_files *files, char *why)
 {
     if (path_is_set(files->cluster_key))

@@ -1,13 +1,13 @@
-/* tls_connection.c - TLS connections as bufferevents.
+/* tls_connection.c - creates TLS connections as bufferevents, and reads, writes and inspects them.
  *
- * libevent's bufferevents for OpenSSL have gaps that a server would notice: each piece of output
- * becomes a record and a system call of its own, and a connection closes without notifying the
- * peer.  The functions here fill these gaps.  A read watermark must not be used: libevent would
- * forget the input that OpenSSL has read already.
+ * libevent's bufferevents for OpenSSL have two gaps.  Each piece of output becomes a record and a
+ * system call of its own, and a connection closes without sending close_notify.  tls_write_now and
+ * tls_close_notify fill these gaps.  Never set a read watermark on these bufferevents: libevent
+ * would overlook input that OpenSSL has already buffered, and the connection would hang.
  *
- * On accepted connections libevent only writes.  Its reading would run handshakes whenever bytes
- * arrive, and could report the end of the input before the last bytes.  The server calls tls_read
- * instead, at a time of its choice. */
+ * On accepted connections, libevent only writes.  If libevent also read, it would run an expensive
+ * handshake whenever bytes arrive, and could report the end of the input before the last bytes.  So
+ * the server calls tls_read instead, at a time of its choice. */
 #include "tls_private.h"
 #include "tls_state.h"
 
@@ -25,10 +25,13 @@
 #include <string.h>
 
 enum {
-    WRITE_MAX = 64 * 1024, /* bytes per write; scattered buffers are copied together */
-    /* Reads from the socket in one call of tls_read; a record takes two.  OpenSSL itself goes on
-     * for as long as records without application data arrive, such as a hello that is cut into
-     * single bytes.  So a fast sender could keep the thread for any time. */
+    /* tls_write_now copies the output into one piece, so it handles at most this many bytes.
+     * libevent writes larger output. */
+    WRITE_MAX = 64 * 1024,
+    /* One call of tls_read may read the socket this often; each record takes two reads.  OpenSSL
+     * keeps reading for as long as records without application data arrive, such as a hello that is
+     * cut into single bytes.  Without this limit, a fast sender could occupy the thread
+     * indefinitely. */
     SOCKET_READS_MAX = 32,
 };
 
@@ -58,9 +61,11 @@ struct bufferevent *tls_accept(struct tls *tls, struct event_base *base)
 {
     SSL *ssl = new_connection(tls, true);
     SSL_set_accept_state(ssl);
-    /* A key update costs the server as much as a request does, so each one ends a tls_read. */
+    /* Make SSL_read return after each record without application data.  A TLS key update costs the
+     * server as much as a request, so a client must not get many of them in one tls_read. */
     SSL_clear_mode(ssl, SSL_MODE_AUTO_RETRY);
-    /* Declared open, so that libevent leaves the handshake to tls_read. */
+    /* Tell libevent that the connection is already open, so that libevent leaves the handshake to
+     * tls_read. */
     return new_bufferevent(base, ssl, 0, BUFFEREVENT_SSL_OPEN);
 }
 
@@ -95,7 +100,8 @@ bool tls_is_open(struct bufferevent *bev)
     return ssl == NULL || SSL_is_init_finished(ssl);
 }
 
-/* The caller frees it. */
+/* Returns a new reference to the current server or client context, which a reload cannot free.  The
+ * caller releases the reference with SSL_CTX_free. */
 static SSL_CTX *take_context(struct tls *tls, bool server)
 {
     pthread_mutex_lock(&tls->lock);
@@ -141,7 +147,7 @@ bool tls_is_accepted(struct tls *tls, struct bufferevent *bev)
     return good;
 }
 
-/* NULL: no verified certificate. */
+/* Returns the other side's certificate, or NULL if the other side has no verified certificate. */
 static X509 *certificate_of(struct bufferevent *bev)
 {
     const SSL *ssl = bufferevent_openssl_get_ssl(bev);
@@ -162,7 +168,7 @@ bool tls_common_name(struct bufferevent *bev, char out[IDENTITY_NAME_MAX + 1])
     const X509 *certificate = certificate_of(bev);
     const X509_NAME *subject = certificate != NULL ? X509_get_subject_name(certificate) : NULL;
     int slot = subject != NULL ? X509_NAME_get_index_by_NID(subject, NID_commonName, -1) : -1;
-    /* Several names are ambiguous: accept none. */
+    /* A certificate with several common names is ambiguous, so we use none of them. */
     if (slot < 0 || X509_NAME_get_index_by_NID(subject, NID_commonName, slot) >= 0)
         return false;
     unsigned char *text = NULL;
@@ -183,10 +189,11 @@ bool tls_matches_host(struct bufferevent *bev, const char *host)
     return ssl == NULL || cluster_key_is_used(ssl) || matches_host(certificate_of(bev), host);
 }
 
-/* ---- why it failed */
+/* ---- explaining a failed connection */
 
-/* A client takes "HTTP/" for the header of a record; OpenSSL's versions object to different parts.
- */
+/* Returns true if `error` means that the other side speaks plain HTTP.  On a server, OpenSSL
+ * recognizes an HTTP request.  On a client, OpenSSL takes "HTTP/" for a record header, and objects
+ * to its version or its length, depending on the release of OpenSSL. */
 static bool is_plain_text(const SSL *ssl, unsigned long error)
 {
     int reason = ERR_GET_LIB(error) == ERR_LIB_SSL ? ERR_GET_REASON(error) : 0;
@@ -209,7 +216,8 @@ bool tls_explain_error(struct bufferevent *bev, unsigned long error, char *out, 
     bool plain_http = is_plain_text(ssl, error);
     if (plain_http && !SSL_is_server(ssl))
         reason = "the other side does not use TLS";
-    /* OpenSSL looks for certificates then, and complains about these. */
+    /* When the cluster keys differ, OpenSSL falls back to certificates and reports an error about
+     * those.  Report the real cause instead. */
     if (reason != NULL && !plain_http && cluster_key_context_is(SSL_get_SSL_CTX(ssl)))
         reason = "the other side does not have the same cluster key";
     if (reason != NULL)
@@ -220,7 +228,8 @@ bool tls_explain_error(struct bufferevent *bev, unsigned long error, char *out, 
 bool tls_why_failed(struct bufferevent *bev, char *out, size_t size)
 {
     unsigned long error = 0, next;
-    /* Newest first; some are results of SSL_get_error, not OpenSSL error codes. */
+    /* libevent returns the errors newest first, and we want the oldest.  Skip the values without a
+     * library code: they are results of SSL_get_error, not OpenSSL error codes. */
     while ((next = bufferevent_get_openssl_error(bev)) != 0)
         error = ERR_GET_LIB(next) != 0 ? next : error;
     return tls_explain_error(bev, error, out, size);
@@ -228,9 +237,10 @@ bool tls_why_failed(struct bufferevent *bev, char *out, size_t size)
 
 /* ---- input and output */
 
-/* OpenSSL calls this before and after each operation on the socket.  Once the allowed reads are
- * used up, the socket appears empty.  The rest of the input stays in the kernel, so the socket is
- * still readable at the next poll. */
+/* Limits how often one tls_read reads the socket.  OpenSSL calls this function before and after
+ * each operation on the socket.  Once the allowed reads are used up, the function makes the socket
+ * appear empty.  The rest of the input stays in the kernel, so the socket is still readable at the
+ * next poll. */
 static long limit_socket_reads(BIO *socket, int operation, const char *data, size_t size, int argi,
                                long argl, int result, size_t *processed)
 {
@@ -285,8 +295,8 @@ void tls_write_now(struct bufferevent *bev)
     const unsigned char *data = evbuffer_pullup(bytes, -1);
     require_memory(data != NULL);
     ERR_clear_error();
-    /* libevent retries a blocked or failed write from the same first byte, and then reports any
-     * failure. */
+    /* If SSL_write blocks or fails, leave the output as it is.  libevent then repeats the write
+     * from the same first byte, as OpenSSL requires, and reports any failure. */
     if (SSL_write(ssl, data, (int)size) > 0)
         evbuffer_drain(bytes, size);
     ERR_clear_error();

@@ -1,4 +1,5 @@
-/* tls_state.h - the settings of one port, or of the links to other nodes. */
+/* tls_state.h - defines struct tls, the loaded TLS settings of one port or of the links to other
+ * nodes. */
 #ifndef TLS_STATE_H
 #define TLS_STATE_H
 
@@ -10,18 +11,22 @@
 
 enum { FILES = 5 };
 
-/* Detects that a file has changed. */
+/* The metadata of the configured files.  A difference between two of these structs means that a
+ * file has changed. */
 struct stamps {
     uint64_t at[FILES][5];
 };
 
 struct tls {
-    struct tls_files files; /* our copies */
-    pthread_mutex_t lock;   /* of the two contexts */
+    struct tls_files files; /* The paths in `files` are our own copies, which tls_free frees. */
+    /* Protects `server` and `client`, which a reload replaces while other threads use them. */
+    pthread_mutex_t lock;
     SSL_CTX *server, *client;
     _Atomic int64_t expires;
     atomic_uint version;
-    struct stamps loaded, seen; /* for tls_reload alone */
+    /* `loaded` describes the files at the last attempt to load them, and `seen` at the last call of
+     * tls_reload.  Only tls_reload uses these fields. */
+    struct stamps loaded, seen;
 };
 
 #endif

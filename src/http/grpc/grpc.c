@@ -1,4 +1,8 @@
-/* grpc.c - a stream that carries a gRPC call: its length-prefixed messages, and its status. */
+/* grpc.c - serves a gRPC call on an HTTP/2 stream.
+ *
+ * In both directions, the stream's body is a sequence of messages, each with a prefix of five
+ * bytes.  The call's result follows the last message, in the trailers grpc-status and
+ * grpc-message. */
 #include <holdfast/grpc.h>
 
 #include "../request/header_list.h"
@@ -13,7 +17,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { PREFIX_SIZE = 5 }; /* a flag for compression, and the length */
+/* Each message begins with one byte that says whether it is compressed, and four bytes of
+ * big-endian length. */
+enum { PREFIX_SIZE = 5 };
 
 /* ---- the response */
 
@@ -25,7 +31,8 @@ static char *encode_message(const char *text)
     return out;
 }
 
-/* As trailers; if no message was sent, they are the response's only headers. */
+/* Sends the call's status as trailers.  If the response has not begun, the status goes into the
+ * response's only header block instead, which gRPC calls "Trailers-Only". */
 static void submit_status(struct h2_stream *stream)
 {
     char digits[TEXT_NUMBER_MAX];
@@ -72,7 +79,8 @@ static void resume_output(struct h2_stream *stream)
 
 bool grpc_fits(struct h2_stream *stream, size_t size)
 {
-    /* A short response is part of STREAM_COST: a write that was applied can always say so. */
+    /* A short first response always fits, because STREAM_COST has already reserved its memory.  So
+     * a write that was applied can report its success even at the memory limit. */
     return stream->ended || stream->closed || (!stream->responding && size <= STREAM_COST / 4) ||
            h2_stream_fits(stream, size);
 }
@@ -133,7 +141,8 @@ static void end(struct h2_stream *stream, enum grpc_code code, const char *messa
     resume_output(stream);
 }
 
-/* Ends the call without its handler, which sees a disconnect. */
+/* Ends the call with an error that does not come from the handler.  If a handler is working on the
+ * call, it is notified as if the client had disconnected. */
 static void refuse_call(struct h2_stream *stream, enum grpc_code code, const char *message)
 {
     h2_server_of(stream)->stats.rejected_requests += !stream->ended;
@@ -167,7 +176,9 @@ static void add_input(struct h2_stream *stream, struct slice bytes)
         h2_stream_add_input(stream, bytes);
 }
 
-/* The message at the front of the input, if it is complete. */
+/* Sets `message` to the first message of the input, without removing it.  Returns false if the
+ * message is incomplete.  A compressed or too large message also returns false, and ends the call
+ * with an error. */
 static bool peek(struct h2_stream *stream, struct slice *message)
 {
     const unsigned char *prefix = evbuffer_pullup(stream->input, PREFIX_SIZE);

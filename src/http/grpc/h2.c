@@ -1,7 +1,9 @@
-/* h2.c - HTTP/2 connections: drives an nghttp2 session from a bufferevent.
+/* h2.c - serves an HTTP/2 connection, by moving bytes between its bufferevent and an nghttp2
+ * session.
  *
- * nghttp2 must not be re-entered from its callbacks, so they only mark streams as pending.
- * Handlers run afterwards, and all responses of one loop iteration are sent in one write. */
+ * nghttp2 must not be re-entered from its callbacks, so the callbacks only put streams on a list of
+ * pending streams.  The handlers run afterwards.  The responses of one loop iteration are collected
+ * and written together. */
 #include "h2.h"
 
 #include "../connection.h"
@@ -18,11 +20,21 @@
 enum {
     WINDOW = 2 * 1024 * 1024,
     INPUT_SLICE = 16 * 1024,
-    OUTPUT_MAX = 32 * 1024,                   /* nghttp2 keeps the rest, in a fair order */
-    WRITES_MAX = 8,                           /* then other connections get their turn */
-    FRAMES_QUEUED_MAX = 2 * GRPC_STREAMS_MAX, /* for a client that sends and does not read */
-    REFUSALS_QUEUED_MAX = 16,                 /* the same while memory is short */
-    RESETS_PER_S = 100 * 1000,                /* each cancelled call is one */
+    /* We take about this many bytes from nghttp2 for one write.  The rest stays in nghttp2, which
+     * interleaves the streams fairly. */
+    OUTPUT_MAX = 32 * 1024,
+    /* After this many writes in a row, the connection waits for the next loop iteration, so that
+     * other connections get their turn. */
+    WRITES_MAX = 8,
+    /* A connection is closed when more frames than this wait to be sent.  That stops a client that
+     * sends requests but never reads. */
+    FRAMES_QUEUED_MAX = 2 * GRPC_STREAMS_MAX,
+    /* This lower limit on waiting frames applies while the client does not read and the server is
+     * at its memory limit. */
+    REFUSALS_QUEUED_MAX = 16,
+    /* nghttp2's limit on the stream resets that a client may send.  It is high because each
+     * cancelled gRPC call is a reset. */
+    RESETS_PER_S = 100 * 1000,
 };
 
 /* ---- nghttp2's callbacks */
@@ -78,7 +90,8 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
     return 0;
 }
 
-/* The response is complete: the client should stop sending (RFC 9113, 8.1). */
+/* If our response is complete while the client is still sending its request, reset the stream with
+ * NO_ERROR.  That asks the client to stop sending (RFC 9113, section 8.1). */
 static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, void *h2)
 {
     int32_t id = frame->hd.stream_id;
@@ -113,7 +126,8 @@ static void dispatch_pending(struct h2 *h2)
     h2->connection->in_use = false;
 }
 
-/* True: nghttp2 may have more. */
+/* Moves frames from nghttp2 to `out`, until `out` holds OUTPUT_MAX bytes.  Returns true if nghttp2
+ * may have more frames. */
 static bool fill_output(struct h2 *h2, struct evbuffer *out)
 {
     const uint8_t *bytes;
@@ -124,7 +138,8 @@ static bool fill_output(struct h2 *h2, struct evbuffer *out)
     return size > 0;
 }
 
-/* While there is output, on_written comes back here. */
+/* If the socket does not take all output, this function returns.  on_written calls it again when
+ * the output has drained. */
 void h2_flush(struct connection *connection)
 {
     struct evbuffer *out = bufferevent_get_output(connection->bev);
@@ -156,7 +171,8 @@ static void run_pending(evutil_socket_t fd, short what, void *arg)
         connection_close_gracefully(h2->connection);
 }
 
-/* When memory is short, a client that does not read its refusals would use even more. */
+/* Returns true if the client makes us queue frames faster than it reads them.  The limit is lower
+ * while the server is at its memory limit, because even our unread error responses take memory. */
 static bool is_flooding(const struct h2 *h2)
 {
     const struct http_server *server = h2->connection->server;
@@ -167,8 +183,9 @@ static bool is_flooding(const struct h2 *h2)
             !budget_allows(server->byte_budget, h2->connection->client, 0));
 }
 
-/* In slices: nghttp2 counts a window update or an acknowledgement against the client until it is
- * sent. */
+/* Feeds the input to nghttp2 in small slices, and writes after each slice.  Input makes nghttp2
+ * queue acknowledgements and window updates.  Until those are sent, they count towards the limits
+ * on queued frames, so one large read could make a well-behaved client look like a flood. */
 static void on_read(struct bufferevent *bev, void *arg)
 {
     struct h2 *h2 = ((struct connection *)arg)->h2;
@@ -236,7 +253,8 @@ void h2_tick(struct connection *connection)
     connection->streaming = !TAILQ_EMPTY(&h2->streams);
     if (connection->streaming)
         h2->last_active_ms = server->now_ms;
-    /* For eviction, its idle time is that of its longest-stalled stream. */
+    /* Eviction measures a connection's idle time from `since_ms`.  Use the time of the stream that
+     * has waited longest for the client. */
     connection->since_ms = h2->last_active_ms;
     TAILQ_FOREACH (stream, &h2->streams, link) {
         uint64_t since_ms = h2_stream_tick(stream);
@@ -273,7 +291,9 @@ static void open_session(struct h2 *h2)
     nghttp2_session_callbacks_set_on_frame_recv_callback(callbacks, on_frame);
     nghttp2_session_callbacks_set_on_frame_send_callback(callbacks, on_frame_sent);
     nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, on_stream_closed);
-    nghttp2_option_set_no_http_messaging(option, 1); /* see h2_stream.c */
+    /* Turn off nghttp2's validation of headers, which rejects the :authority that etcdctl sends.
+     * h2_stream_add_header validates headers instead. */
+    nghttp2_option_set_no_http_messaging(option, 1);
     nghttp2_option_set_no_closed_streams(option, 1);
     nghttp2_option_set_stream_reset_rate_limit(option, RESETS_PER_S, RESETS_PER_S);
     require_memory(nghttp2_session_server_new2(&h2->session, callbacks, h2, option) == 0 &&

@@ -1,4 +1,4 @@
-/* h2.h - connections that speak HTTP/2. */
+/* h2.h - switches a connection to HTTP/2, and serves it from then on. */
 #ifndef HTTP_GRPC_H2_H
 #define HTTP_GRPC_H2_H
 
@@ -6,14 +6,16 @@
 
 #include <holdfast/blob.h>
 
-/* Takes the connection away from evhttp if `head` begins HTTP/2's preface, and it may speak that.
- */
+/* Takes the connection away from evhttp and returns true if `head` is the start of HTTP/2's
+ * connection preface.  That is allowed only for a connection's first bytes, and only on a server
+ * that serves gRPC. */
 bool h2_start_if_preface(struct connection *connection, struct slice head);
-/* Enforces the deadlines; may end the connection. */
+/* Enforces the timeouts of the connection and its streams.  The connection may be freed when this
+ * function returns. */
 void h2_tick(struct connection *connection);
-/* Sends GOAWAY: the connection closes once the calls in progress have ended. */
+/* Sends a GOAWAY frame.  The connection closes once the calls in progress have ended. */
 void h2_stop(struct connection *connection);
-/* Writes what is queued, as far as the socket takes it. */
+/* Writes the frames that nghttp2 has queued, as far as the socket takes them. */
 void h2_flush(struct connection *connection);
 
 #endif

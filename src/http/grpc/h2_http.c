@@ -1,8 +1,9 @@
-/* h2_http.c - a stream that carries an ordinary request.  Proxies send those on the same connection
- * as gRPC calls.
+/* h2_http.c - serves an ordinary HTTP request that arrives on an HTTP/2 stream.  Proxies send such
+ * requests on the same connection as gRPC calls.
  *
- * The head is checked by writing it as HTTP/1.1 for guard.c, so both versions have the same
- * rules.  The handler gets the request when its body is complete. */
+ * To validate the request's headers, this file rewrites them as HTTP/1.1 text and passes the text
+ * to guard.c.  So both versions of HTTP follow the same rules.  The handler gets the request when
+ * its body is complete. */
 #include "h2_http.h"
 
 #include "../request/guard.h"
@@ -17,7 +18,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { REFUSALS_MAX = 16 }; /* unread on one connection, while memory is short */
+/* At the memory limit, at most this many streams of one connection may hold an unsent 429 response.
+ * Further streams are reset instead. */
+enum { REFUSALS_MAX = 16 };
 
 /* ---- the response */
 
@@ -35,7 +38,7 @@ static ssize_t read_output(nghttp2_session *session, int32_t id, uint8_t *out, s
     return n;
 }
 
-/* nghttp2 copies the headers, and turns their names to lower case. */
+/* nghttp2 copies the headers and converts their names to lower case, as HTTP/2 requires. */
 void h2_http_send_head(struct h2_stream *stream, const struct response *response)
 {
     const nghttp2_data_provider body = { .source.ptr = stream, .read_callback = read_output };
@@ -52,7 +55,8 @@ void h2_http_send_head(struct h2_stream *stream, const struct response *response
     h2_wake(stream->h2);
 }
 
-/* Before output is added, or ended. */
+/* Tells nghttp2 that the stream has more to send.  Call it before adding output, because it
+ * restarts the write timeout only if the output is still empty. */
 static void resume_output(struct h2_stream *stream)
 {
     if (evbuffer_get_length(stream->output) == 0)
@@ -114,12 +118,15 @@ static void refuse_request(struct h2_stream *stream, const struct refusal *refus
     h2_http_reply(stream, &error.response, is_head ? slice_of(NULL, 0) : error.body);
 }
 
-/* A refusal has a body, so a client that withholds its window keeps the stream beyond the limit.
- * A reset needs no window. */
+/* Refuses a request because the server is at its memory limit.  A 429 response has a body, so a
+ * client that grants no flow-control window could keep the stream and its memory.  Therefore only a
+ * few streams of a connection get a 429.  The others get a reset, which needs no window. */
 static void refuse_memory_limit(struct h2_stream *stream)
 {
     struct refusal refusal;
-    if (stream->request != NULL) /* its input is complete, and the handler limits its output */
+    /* The handler already has the request, so its input cannot grow.  The handler checks the size
+     * of its response itself. */
+    if (stream->request != NULL)
         return;
     refusal_overloaded(&refusal, h2_server_of(stream));
     stream->is_over_limit = true;

@@ -1,5 +1,5 @@
-/* h2_http.h - answers an ordinary request that came on an HTTP/2 stream.  None of these functions
- * calls back before it returns. */
+/* h2_http.h - answers an ordinary HTTP request, as opposed to a gRPC call, on an HTTP/2 stream.
+ * These functions never invoke the stream's callbacks before they return. */
 #ifndef HTTP_GRPC_H2_HTTP_H
 #define HTTP_GRPC_H2_HTTP_H
 
@@ -8,15 +8,16 @@
 
 #include <holdfast/blob.h>
 
-/* The whole response.  The stream and its request are invalid afterwards. */
+/* Sends a whole response.  The stream and its request must not be used afterwards. */
 void h2_http_reply(struct h2_stream *stream, const struct response *response, struct slice body);
 
-/* Begins a response in parts, on a stream that is not closed.  h2_http_end must follow, even after
- * `on_close`. */
+/* Sends the status and headers of a response whose body follows in parts.  The stream must not be
+ * closed.  The caller must call h2_http_end later, even if the client disconnects. */
 void h2_http_send_head(struct h2_stream *stream, const struct response *response);
-void h2_http_send(struct h2_stream *stream, struct blob *bytes); /* takes the reference */
-/* Ends the response after the queued parts: with a reset unless it is `complete`.  The stream and
- * its request are invalid afterwards. */
+/* Queues a part of the body, and takes over the caller's reference to `bytes`. */
+void h2_http_send(struct h2_stream *stream, struct blob *bytes);
+/* Ends the response after the queued parts.  Unless `complete` is set, the stream is reset, so that
+ * the client notices the missing rest.  The stream and its request must not be used afterwards. */
 void h2_http_end(struct h2_stream *stream, bool complete);
 
 #endif

@@ -1,4 +1,5 @@
-/* h2_state.h - an HTTP/2 connection and its streams, as this folder shares them. */
+/* h2_state.h - the structs of an HTTP/2 connection and its streams, which the files of this folder
+ * share. */
 #ifndef HTTP_GRPC_H2_STATE_H
 #define HTTP_GRPC_H2_STATE_H
 
@@ -12,19 +13,27 @@
 #include <nghttp2/nghttp2.h>
 #include <string.h>
 
-enum { STREAM_COST = 6 * 1024 }; /* about what a call takes, here and in its handler */
+/* Each stream counts this many bytes against the memory limit, in addition to its buffers.  The
+ * figure estimates the structs of one call, here and in its handler. */
+enum { STREAM_COST = 6 * 1024 };
 
 #define HEADER(name, value)                                                                        \
     { (uint8_t *)(uintptr_t)(name), (uint8_t *)(uintptr_t)(value), strlen(name), strlen(value), 0 }
-/* For string literals, with the name in lower case. */
+/* Builds an nghttp2 header from two string literals, which nghttp2 need not copy.  The name must be
+ * in lower case. */
 #define CONSTANT_HEADER(name, value)                                                               \
     { (uint8_t *)(uintptr_t)(name), (uint8_t *)(uintptr_t)(value), sizeof name - 1,                \
       sizeof value - 1, NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_COPY_VALUE }
 
-/* What a stream carries: a gRPC call (grpc.c) or an ordinary request (h2_http.c). */
+/* The operations that differ between a stream with a gRPC call (grpc.c) and a stream with an
+ * ordinary HTTP request (h2_http.c). */
 struct h2_protocol {
-    void (*add_input)(struct h2_stream *stream, struct slice bytes); /* inside nghttp2's callback */
-    void (*start)(struct h2_stream *stream); /* calls the handler, if enough input has arrived */
+    /* Stores bytes of the request body.  It runs inside an nghttp2 callback, so it must not call
+     * the handler. */
+    void (*add_input)(struct h2_stream *stream, struct slice bytes);
+    /* Passes the request to the server's handler if enough of it has arrived, or refuses the
+     * request. */
+    void (*start)(struct h2_stream *stream);
     void (*refuse_memory_limit)(struct h2_stream *stream);
 };
 extern const struct h2_protocol grpc_protocol, h2_http_protocol;
@@ -35,50 +44,71 @@ struct h2 {
     struct connection *connection;
     nghttp2_session *session;
     struct h2_streams streams;
-    struct h2_streams pending; /* streams with events for their handler */
-    struct event *run_event;   /* delivers those events, then writes */
+    /* The streams that have new input or another event, and wait for h2_stream_dispatch. */
+    struct h2_streams pending;
+    /* Dispatches the streams in `pending`, and then writes the connection's output. */
+    struct event *run_event;
     bool is_scheduled;
-    size_t bytes;            /* of all streams */
-    unsigned refusals;       /* streams with is_over_limit */
-    uint64_t last_active_ms; /* when it last had a stream */
-    uint64_t written_ms;     /* when the socket's output was last filled */
+    size_t bytes;      /* The memory that all streams of the connection use, in bytes. */
+    unsigned refusals; /* The number of streams that have `is_over_limit` set. */
+    /* The last time at which the connection had a stream.  The idle timeout counts from here. */
+    uint64_t last_active_ms;
+    /* The time at which frames were last added to the connection's output.  The write timeout
+     * counts from here. */
+    uint64_t written_ms;
 };
 
-/* Freed once nghttp2 has closed it and its handler has finished it. */
+/* One request or gRPC call.  The struct is freed when nghttp2 has closed the stream and the handler
+ * has finished with it. */
 struct h2_stream {
     TAILQ_ENTRY(h2_stream) link, pending_link;
-    struct h2 *h2; /* NULL: the connection has ended */
+    struct h2 *h2; /* Becomes NULL when the connection ends. */
     int32_t id;
-    const struct h2_protocol *protocol; /* NULL until the request's headers are complete */
-    struct http_request *request;       /* while the handler has it */
+    /* NULL until the request's headers are complete, because Content-Type decides the protocol. */
+    const struct h2_protocol *protocol;
+    /* The request that the handler is working on.  NULL before the handler is called and after it
+     * has finished. */
+    struct http_request *request;
     struct http_stream_events events;
     struct header_list headers;
-    size_t headers_size, path_size; /* for their limit */
-    int header_status; /* not 0: the HTTP status for headers that are invalid or too large */
+    /* The size of all headers so far, and the size of the value of :path.  The path does not count
+     * against config.headers_max. */
+    size_t headers_size, path_size;
+    /* 400 if a header is invalid, 431 if the headers are too large, otherwise 0. */
+    int header_status;
     struct evbuffer *input, *output;
-    size_t taken; /* bytes at the front of `input` that the handler has received */
-    size_t input_peak, output_peak; /* since the buffer was last empty */
-    uint64_t unsent;                /* of a message that is sent in pieces */
-    size_t counted;                 /* its share of h2->bytes */
-    uint64_t input_ms, output_ms;   /* when the front message began to arrive; last progress */
+    /* The number of bytes at the front of `input` that the handler has already received. */
+    size_t taken;
+    /* The largest length of `input` and of `output` since that buffer was last empty. */
+    size_t input_peak, output_peak;
+    uint64_t unsent; /* The bytes still missing from the message that grpc_send_piece is sending. */
+    size_t counted;  /* The bytes that this stream contributes to h2->bytes. */
+    /* `input_ms` is the time at which the next unread message began to arrive.  `output_ms` is the
+     * time at which the output last made progress.  The timeouts count from these times. */
+    uint64_t input_ms, output_ms;
     bool is_pending;
     bool is_grpc;
     bool input_ended;
-    bool responding; /* the response's headers are submitted */
+    bool responding; /* True once the response's headers have been given to nghttp2. */
     bool behind;
-    bool may_pause; /* its output has no timeout, until it ends */
-    bool ended;     /* the status is set; nothing more is sent or received */
-    bool closed;    /* by nghttp2 */
+    bool may_pause; /* True if the stream is exempt from the write timeout until `ended` is set. */
+    /* True once our side has ended the response.  Queued output is still sent, but further input is
+     * ignored. */
+    bool ended;
+    bool closed; /* True once nghttp2 has closed the stream, or the connection has ended. */
     bool close_reported;
-    /* h2_http.c */
-    enum http_method method; /* 0: the head is not checked yet */
-    uint64_t content_length; /* UINT64_MAX: not announced */
+    /* The fields from here to `aborted` are used only for ordinary HTTP requests (h2_http.c). */
+    enum http_method method; /* `method` is 0 until the headers have been validated. */
+    uint64_t content_length; /* UINT64_MAX if the request has no Content-Length. */
     bool body_too_large;
-    bool is_over_limit; /* it only remains to say that memory is short */
-    bool aborted;       /* it is reset after the queued output */
-    /* grpc.c */
+    /* True if the request was refused because of the memory limit.  The stream only has that error
+     * left to send. */
+    bool is_over_limit;
+    /* True if the response is incomplete.  The stream is reset once its queued output is sent. */
+    bool aborted;
+    /* The final status of a gRPC call (grpc.c). */
     enum grpc_code code;
-    char *message; /* percent-encoded; or NULL */
+    char *message; /* The percent-encoded error text for the grpc-message trailer, or NULL. */
 };
 
 static inline struct http_server *h2_server_of(const struct h2_stream *stream)
@@ -90,23 +120,31 @@ static inline struct http_server *h2_server_of(const struct h2_stream *stream)
 
 struct h2_stream *h2_stream_new(struct h2 *h2, int32_t id);
 void h2_stream_free(struct h2_stream *stream);
-/* These may be called inside nghttp2's callbacks; they only record state. */
+/* The next four functions only record state and never call a handler, so nghttp2's callbacks may
+ * use them. */
 void h2_stream_add_header(struct h2_stream *stream, struct slice name, struct slice value);
 void h2_stream_add_input(struct h2_stream *stream, struct slice bytes);
 int h2_stream_take_output(struct h2_stream *stream, uint8_t *out, size_t size);
 void h2_stream_set_pending(struct h2_stream *stream);
-void h2_wake(struct h2 *h2); /* there is something to write */
-/* Updates the memory that the stream counts for; h2_stream_count_output also sets `behind`. */
+/* Schedules the connection's `run_event`, which dispatches pending streams and writes the
+ * output. */
+void h2_wake(struct h2 *h2);
+/* Both functions update the bytes that the stream counts against the memory limit.  Use
+ * h2_stream_count_output after adding output: it also sets `behind` if too much output is
+ * queued. */
 void h2_stream_recount(struct h2_stream *stream);
 void h2_stream_count_output(struct h2_stream *stream);
 bool h2_stream_fits(struct h2_stream *stream, size_t more);
-/* Takes the request, and lends it the stream's headers and `body`. */
+/* Passes `request` to the server's handler.  The stream takes ownership of the request.  The
+ * request borrows the stream's headers and `body`. */
 void h2_stream_call_handler(struct h2_stream *stream, struct http_request *request,
                             struct slice body);
-/* Calls the handler with the stream's events, or frees the stream.  Not inside nghttp2's
- * callbacks. */
+/* Acts on a stream's new state: starts its request, tells its handler about input or a disconnect,
+ * or frees the stream.  Never call it inside an nghttp2 callback. */
 void h2_stream_dispatch(struct h2_stream *stream);
-/* Enforces the deadlines.  Returns since when the client has kept the stream waiting. */
+/* Resets the stream if its client has exceeded the body timeout or the write timeout.  Returns the
+ * time since which the stream has been waiting for the client, or the current time if it is not
+ * waiting. */
 uint64_t h2_stream_tick(struct h2_stream *stream);
 
 #endif

@@ -1,8 +1,9 @@
-/* h2_stream.c - what all HTTP/2 streams share: headers, buffers, their memory, and deadlines.
+/* h2_stream.c - the parts of an HTTP/2 stream that gRPC calls and ordinary requests share: headers,
+ * buffers, memory accounting and timeouts.
  *
- * nghttp2's own checks of headers are off, because they reject what etcdctl sends as `:authority`.
- * So headers are validated here.  Memory is bounded by counting, not by flow control: a stream that
- * would take more than its share is refused. */
+ * This file validates headers, because nghttp2's own checks reject what etcdctl sends as
+ * `:authority`.  Memory is not bounded by HTTP/2's flow control.  Instead, each stream counts its
+ * buffers against the server's memory limit, and a stream that does not fit is refused. */
 #include "../connection.h"
 #include "../evict.h"
 #include "../request/header_list.h"
@@ -17,7 +18,9 @@
 #include <stdlib.h>
 
 enum {
-    UNCOUNTED = 2 * SMALL_BODY_MAX, /* per connection, so that small calls always get through */
+    /* The streams of one connection may use this many bytes without counting against the memory
+     * limit, so that small calls always get through. */
+    UNCOUNTED = 2 * SMALL_BODY_MAX,
     BEHIND = 128 * 1024,
 };
 
@@ -36,7 +39,7 @@ void h2_stream_set_pending(struct h2_stream *stream)
     h2_wake(stream->h2);
 }
 
-/* ---- memory */
+/* ---- counting a stream's memory against the server's limit */
 
 static void count_as(struct h2_stream *stream, size_t bytes)
 {
@@ -48,7 +51,9 @@ static void count_as(struct h2_stream *stream, size_t bytes)
     connection_set_buffered(h2->connection, h2->bytes > UNCOUNTED ? h2->bytes - UNCOUNTED : 0);
 }
 
-/* A message is one allocation, held until its last byte is read. */
+/* Estimates the memory that `buffer` holds, and updates *peak.  A message is a single allocation,
+ * which is freed only when its last byte is drained.  So the estimate is the largest length since
+ * the buffer was last empty. */
 static size_t buffered_in(struct evbuffer *buffer, size_t *peak)
 {
     size_t length = evbuffer_get_length(buffer);
@@ -101,14 +106,19 @@ void h2_stream_free(struct h2_stream *stream)
 void h2_stream_add_header(struct h2_stream *stream, struct slice name, struct slice value)
 {
     size_t size = stream->headers_size + name.size + value.size + 2;
-    if (stream->protocol != NULL) /* a trailer */
+    /* The request's headers are already complete, so this is a trailer, which we ignore. */
+    if (stream->protocol != NULL)
         return;
     if (slice_equal(name, slice_text("content-type")))
         stream->is_grpc = slice_has_prefix(value, slice_text("application/grpc"));
-    if (stream->header_status != 0) /* each further byte may refer to a header of 4 KiB */
+    /* The request will be refused anyway, so spend no time on further headers.  With HPACK
+     * compression, each byte of input can stand for a header of 4 KiB. */
+    if (stream->header_status != 0)
         return;
     if (stream->path_size == 0 && slice_equal(name, slice_text(":path")))
-        stream->path_size = value.size; /* nghttp2 limits it to 64 KiB */
+        /* As in HTTP/1, the path does not count against `headers_max`.  nghttp2 limits its size to
+         * 64 KiB. */
+        stream->path_size = value.size;
     if (size > h2_server_of(stream)->config.headers_max + stream->path_size)
         stream->header_status = 431;
     else if (!nghttp2_check_header_name(name.data, name.size) ||
@@ -146,7 +156,7 @@ int h2_stream_take_output(struct h2_stream *stream, uint8_t *out, size_t size)
     return n;
 }
 
-/* ---- events */
+/* ---- calling the handler, and timeouts */
 
 void h2_stream_call_handler(struct h2_stream *stream, struct http_request *request,
                             struct slice body)
@@ -202,11 +212,15 @@ uint64_t h2_stream_tick(struct h2_stream *stream)
                     evbuffer_get_length(stream->input) > stream->taken;
     if (stream->closed)
         return server->now_ms;
-    if (!sends && !receives) /* clients open streams long before they use them */
+    /* No transfer is in progress, so no timeout applies.  Clients may open a stream long before
+     * they send a message on it. */
+    if (!sends && !receives)
         return stream->request != NULL ? server->now_ms : stream->input_ms;
     uint64_t since_ms = sends ? stream->output_ms : stream->input_ms;
     if (sends && stream->may_pause && !stream->ended) {
-        stream->input_ms = server->now_ms; /* its handler takes no input meanwhile */
+        /* The handler reads no input while its output is blocked, so that time must not count
+         * towards the body timeout. */
+        stream->input_ms = server->now_ms;
     } else if (server->now_ms - since_ms >
                (sends ? server->config.write_timeout_ms : server->config.body_timeout_ms)) {
         server->stats.timeouts++;

@@ -1,7 +1,12 @@
-/* chunked_body.c - the framing of chunked bodies.
+/* chunked_body.c - validates the framing of a chunked request body, byte by byte.
  *
- * evhttp buffers a chunk-size line without bound, takes "0x5" and "+5" as sizes, and does not
- * require the CRLF after a chunk.  It sees only the part of a body that was validated here. */
+ * Each chunk is a size in hex, CRLF, the data, and CRLF.  A chunk of size 0 ends the body:
+ *
+ *   5\r\nhello\r\n0\r\n\r\n
+ *
+ * evhttp is too lenient.  It buffers a size line without bound, takes "0x5" and "+5" as sizes, and
+ * does not require the CRLF after the data.  So evhttp gets only the bytes that were validated
+ * here. */
 #include "guard.h"
 #include <holdfast/hex.h>
 
@@ -53,7 +58,8 @@ static bool take_byte(struct chunk_scanner *scanner, unsigned char c, size_t bod
         return expect_byte(scanner, c, '\n', CHUNK_SIZE, refusal);
     case CHUNK_LAST_CR:
         return expect_byte(scanner, c, '\r', CHUNK_LAST_LF, refusal);
-    default: /* CHUNK_LAST_LF */
+    /* Only CHUNK_LAST_LF is left, because chunk_scan handles CHUNK_DATA and CHUNK_END itself. */
+    default:
         return expect_byte(scanner, c, '\n', CHUNK_END, refusal);
     }
 }

@@ -1,9 +1,10 @@
-/* guard.c - checks a request's head before evhttp parses it.
+/* guard.c - checks the request line and the headers before evhttp parses them.
  *
  * evhttp's parser accepts bare line feeds, folded headers, NULs that cut a value, "+5" as a length,
- * repeated lengths, absolute URIs and requests without Host: each a way to make two programs see
- * two different requests in the same bytes.  All of them are rejected here, and so is
- * whatever evhttp would answer itself, with an HTML page. */
+ * repeated lengths, absolute URIs and requests without Host.  Each of these can make a proxy and
+ * our server see different requests in the same bytes (request smuggling), so this file rejects
+ * them all.  It also rejects every request that evhttp would refuse itself, because evhttp answers
+ * with an HTML page instead of our JSON error. */
 #include "guard.h"
 
 #include <holdfast/blob.h>
@@ -15,7 +16,9 @@
 
 enum {
     CONTENT_LENGTH_DIGITS_MAX = 15,
-    METHOD_SIZE_MIN = 3, /* evhttp rejects a shorter request line */
+    /* With a shorter method, evhttp could find the request line too short and answer with its HTML
+     * page. */
+    METHOD_SIZE_MIN = 3,
 };
 
 bool refusal_set(struct refusal *refusal, int status, const char *code, const char *format, ...)
@@ -34,11 +37,13 @@ bool refusal_bad(struct refusal *refusal, const char *sentence)
     return refusal_set(refusal, 400, "bad_request", "%s", sentence);
 }
 
-/* ---- where the head ends */
+/* ---- finding the empty line that ends the headers */
 
 static bool is_token_character(unsigned char c)
 {
-    static const char tokens[256] = "                                " /* control characters */
+    /* The table is indexed by the character, with 32 characters in each row.  A space marks a
+     * character that RFC 9110 does not allow in a token. */
+    static const char tokens[256] = "                                "
                                     " ! #$%&'  *+ -. 0123456789      "
                                     " ABCDEFGHIJKLMNOPQRSTUVWXYZ   ^_"
                                     "`abcdefghijklmnopqrstuvwxyz | ~";
@@ -51,7 +56,8 @@ static bool refuse_long_target(struct refusal *refusal)
                        TARGET_SIZE_MAX);
 }
 
-/* `size`: of the head so far. */
+/* Checks the request line and the headers against their separate size limits.  data[0..size) is the
+ * part of the request that has been scanned so far. */
 static bool check_size(const unsigned char *data, size_t size, size_t headers_max,
                        struct refusal *refusal)
 {
@@ -81,7 +87,9 @@ bool head_scan(const unsigned char *data, size_t size, size_t seen, size_t heade
             return refusal_bad(refusal, "a header line ends without a carriage return");
         if (!check_size(data, next, headers_max, refusal))
             return false;
-        if (line_feed != NULL && line_feed[-2] == '\n') /* the first byte is neither CR nor LF */
+        /* The bytes "\n\r\n" end the headers.  line_feed[-2] is within the data, because the first
+         * byte is neither CR nor LF. */
+        if (line_feed != NULL && line_feed[-2] == '\n')
             *end = next;
         at = next;
     }
@@ -99,14 +107,15 @@ static bool is_token(struct slice text)
     return text.size > 0;
 }
 
-static inline bool is_word(struct slice text, const char *word) /* case-insensitive */
+/* Compares `text` with `word`, ignoring case. */
+static inline bool is_word(struct slice text, const char *word)
 {
     return text.size == strlen(word) && strncasecmp(text.data, word, text.size) == 0;
 }
 
 static void note_method(struct slice name, struct head *head)
 {
-    /* In the order of enum http_method. */
+    /* names[i] is the method with the value 1 << i in enum http_method. */
     static const char *const names[] = { "GET", "HEAD", "PUT", "POST", "DELETE" };
     head->method = HTTP_OTHER;
     for (unsigned i = 0; i < sizeof names / sizeof names[0]; i++)
@@ -211,7 +220,8 @@ static bool check_host(struct slice value, struct refusal *refusal)
     return true;
 }
 
-/* A list of words. */
+/* Notes "close" and "keep-alive" in the value of a Connection header, which is a comma-separated
+ * list of words. */
 static void note_connection(struct slice value, struct seen *seen, struct head *head)
 {
     const char *at = value.data, *stop = at + value.size;
@@ -220,7 +230,8 @@ static void note_connection(struct slice value, struct seen *seen, struct head *
         const char *end = comma != NULL ? comma : stop;
         struct slice word = trim(slice_of(at, (size_t)(end - at)));
         head->close = head->close || is_word(word, "close");
-        /* Only at the very start of the first such header. */
+        /* evhttp recognizes keep-alive only at the very start of the first Connection header, and
+         * we must agree with evhttp. */
         if (is_word(word, "keep-alive") && at == value.data && !seen->connection)
             seen->keep_alive = true;
         at = end + 1;
@@ -258,7 +269,9 @@ static bool check_header(struct slice line, struct seen *seen, struct head *head
     if (is_word(name, "Transfer-Encoding"))
         return check_once(&seen->coding, "Transfer-Encoding", refusal) &&
                check_transfer_encoding(value, head, refusal);
-    if (is_word(name, "Expect")) /* evhttp would take a leading tab for a part of the value */
+    /* A tab before the value is refused.  evhttp would take the tab as part of the value, and
+     * answer with its own HTML error. */
+    if (is_word(name, "Expect"))
         return check_once(&seen->expect, "Expect", refusal) &&
                ((is_word(value, "100-continue") &&
                  memchr(begin, '\t', (size_t)((const char *)value.data - begin)) == NULL) ||
@@ -269,7 +282,7 @@ static bool check_header(struct slice line, struct seen *seen, struct head *head
     return true;
 }
 
-/* ---- the whole head */
+/* ---- the request line and the headers together */
 
 static bool check_combination(const struct seen *seen, size_t body_max, struct head *head,
                               struct refusal *refusal)
@@ -278,7 +291,8 @@ static bool check_combination(const struct seen *seen, size_t body_max, struct h
         return refusal_bad(refusal, "the Host header is missing");
     if (seen->length && seen->coding)
         return refusal_bad(refusal, "Content-Length and Transfer-Encoding cannot be combined");
-    /* A POST without a length has no body; a PUT would store an empty value by mistake. */
+    /* A request without a length has no body.  That is fine for a POST, but a PUT would store an
+     * empty value by mistake. */
     if (head->method == HTTP_PUT && !seen->length && !seen->coding)
         return refusal_set(refusal, 411, "length_required", "PUT needs a Content-Length");
     if (head->content_length > body_max)
@@ -292,7 +306,8 @@ bool head_check(const unsigned char *data, size_t size, size_t body_max, struct 
                 struct refusal *refusal)
 {
     struct seen seen = { 0 };
-    const unsigned char *at = data, *stop = data + size - 2; /* the empty line */
+    /* `stop` excludes the final empty line, which is the two bytes CR and LF. */
+    const unsigned char *at = data, *stop = data + size - 2;
     *head = (struct head){ .size = size };
     for (unsigned n = 0; at < stop; n++) {
         if (n > HEADER_COUNT_MAX)

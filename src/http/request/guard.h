@@ -1,73 +1,97 @@
-/* guard.h - rejects requests that evhttp would misread; pure. */
+/* guard.h - rejects requests that evhttp would misread.
+ *
+ * The "head" of a request is its request line and its headers, up to and including the empty line.
+ * The functions here only inspect bytes: they do no I/O and allocate nothing. */
 #ifndef HTTP_REQUEST_GUARD_H
 #define HTTP_REQUEST_GUARD_H
 
 #include <holdfast/http.h>
 
 enum {
-    TARGET_SIZE_MAX = 96 * 1024, /* a list's query: three percent-encoded keys and a cursor */
+    /* The limit on the path and query together.  It must fit a request that lists keys, whose query
+     * can hold three percent-encoded keys and a cursor. */
+    TARGET_SIZE_MAX = 96 * 1024,
     REQUEST_LINE_MAX = TARGET_SIZE_MAX + 32,
-    HEADER_COUNT_MAX = 256, /* evhttp allocates about 100 bytes for each, however short */
+    /* The number of headers has its own limit, because evhttp allocates about 100 bytes for each
+     * header, however short. */
+    HEADER_COUNT_MAX = 256,
 };
 
-/* Why a request is refused; `status` 0: it is not. */
+/* The error response for a request that the server refuses.  A `status` of 0 means that the request
+ * is not refused. */
 struct refusal {
     int status;
     const char *code;
     char message[HTTP_MESSAGE_MAX];
 };
 
-/* Returns false, so that a parser can `return refusal_set(...)`. */
+/* Fills `refusal`.  Always returns false, so that a check can end with `return
+ * refusal_set(...)`. */
 bool refusal_set(struct refusal *refusal, int status, const char *code, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
-/* Sets 400 bad_request; returns false. */
+/* Sets `refusal` to status 400 with the code bad_request.  Always returns false. */
 bool refusal_bad(struct refusal *refusal, const char *sentence);
 
-/* What the limits and deadlines need to know before evhttp has the whole request. */
+/* What the request line and the headers say about a request.  The server needs these facts for its
+ * limits and timeouts before evhttp has parsed the whole request. */
 struct head {
     enum http_method method;
-    bool body_unread; /* no body is read after this method, whatever the head says */
+    /* True if evhttp reads no body after this method (HEAD, TRACE or an unknown one), even if the
+     * headers announce a body. */
+    bool body_unread;
     bool http10;
-    bool close; /* the client wants the connection closed after the response */
+    /* True if the connection closes after the response.  The client can ask for that, and the
+     * server sets the flag for its own reasons, too. */
+    bool close;
     /* True if an HTTP/1.1 client sent "Connection: close".  The client has then promised to send no
      * further request, so its socket can be closed right after the response. */
     bool is_last_input;
     bool has_body, chunked;
-    uint64_t content_length; /* if has_body and not chunked */
-    size_t size;             /* Bytes in the request line and the headers. */
-    uint64_t name_sizes;     /* of its headers, as in struct header_list */
+    uint64_t content_length; /* The value of Content-Length, or 0 if that header is absent. */
+    size_t size;             /* The size of the request line and the headers, in bytes. */
+    /* Bit n % 64 is set if the name of some header has n bytes.  Lookups use the bits to rule out
+     * absent headers quickly. */
+    uint64_t name_sizes;
 };
 
-/* Searches data[0..size) for the empty line that ends a head; the first `seen` bytes were searched
- * before.  Refuses a NUL, a line feed without a carriage return, and a request line or headers
- * that are too long.  *end is the size of the head, or 0 if it is incomplete. */
+/* Searches data[0..size) for the empty line that ends the headers.  An earlier call has already
+ * searched the first `seen` bytes.  Sets *end to the offset after the empty line, or to 0 if that
+ * line has not arrived yet.
+ *
+ * Returns false and fills `refusal` if it finds a NUL, a line feed without a carriage return, or a
+ * request line or headers that are too long. */
 bool head_scan(const unsigned char *data, size_t size, size_t seen, size_t headers_max, size_t *end,
                struct refusal *refusal);
 
-/* Validates a complete head, with its empty line, that head_scan has accepted. */
+/* Validates the request line and the headers in data[0..size), which head_scan has accepted and
+ * which end with the empty line.  Fills `head` and returns true, or fills `refusal` and returns
+ * false. */
 bool head_check(const unsigned char *data, size_t size, size_t body_max, struct head *head,
                 struct refusal *refusal);
 
 enum chunk_state {
-    CHUNK_SIZE, /* within the digits of a size */
+    CHUNK_SIZE, /* The scanner expects the hex digits of a chunk's size, or the CR after them. */
     CHUNK_SIZE_LF,
     CHUNK_DATA,
     CHUNK_DATA_CR,
     CHUNK_DATA_LF,
-    CHUNK_LAST_CR, /* the empty line after the last chunk */
+    CHUNK_LAST_CR, /* The scanner expects the empty line that follows the last chunk. */
     CHUNK_LAST_LF,
     CHUNK_END,
 };
 
-/* The framing of a chunked body, without extensions and trailers. */
+/* The state of the validation of a chunked body.  Zero it before the body's first byte.  Chunk
+ * extensions and trailers are refused. */
 struct chunk_scanner {
     enum chunk_state state;
     unsigned digits;
-    uint64_t left;  /* of this chunk */
-    uint64_t total; /* data of all chunks announced so far */
+    uint64_t left;  /* The data bytes of the current chunk that are still to come. */
+    uint64_t total; /* The sum of the sizes of all chunks announced so far. */
 };
 
-/* Validates data[0..size), up to the end of the body: the state is CHUNK_END then. */
+/* Validates the next `size` bytes of a chunked body, and sets *used to the number of bytes that
+ * belong to the body.  At the end of the body, it stops in the state CHUNK_END.  Returns false and
+ * fills `refusal` if the body is invalid or exceeds `body_max`. */
 bool chunk_scan(struct chunk_scanner *scanner, const unsigned char *data, size_t size,
                 size_t body_max, size_t *used, struct refusal *refusal);
 

@@ -1,12 +1,17 @@
-/* header_list.c - each header is its two sizes, its name, a NUL, its value and a NUL.  Most lookups
- * are for headers that are absent, and the size of the name shows that. */
+/* header_list.c - stores the headers of a request one after the other in a single allocation.
+ *
+ * Each entry is a struct sizes, the name, a NUL, the value and a NUL.  Most lookups ask for a
+ * header that is absent.  The list records which name lengths occur, so that most of those lookups
+ * need no search. */
 #include "header_list.h"
 
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
-enum { CAPACITY_MASK = 511 }; /* the capacity is the size with these bits set */
+/* The list stores no capacity.  Its allocation always has `size | CAPACITY_MASK` bytes, so it grows
+ * in steps of 512. */
+enum { CAPACITY_MASK = 511 };
 
 struct sizes {
     uint32_t name, value;

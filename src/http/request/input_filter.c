@@ -1,11 +1,12 @@
 /* input_filter.c - validates a connection's input before evhttp parses it.
  *
- * An evbuffer callback runs for new bytes before evhttp's own read callback, which is switched off
- * until a head is complete and valid.  Valid input is not changed.  Invalid input is removed and
- * the request refused.
+ * The filter is a callback on the input evbuffer, so it sees new bytes before evhttp's read
+ * callback does.  evhttp's callback is switched off until the request line and the headers (the
+ * "head") are complete and valid.  The filter does not change valid input.  It removes invalid
+ * input and refuses the request.
  *
- * While a request is handled or answered nothing is read, so a client that pipelines is at most one
- * read ahead. */
+ * The socket is not read while a request is handled or answered.  So the pipelined requests of a
+ * client occupy at most the bytes of one read. */
 #include "input_filter.h"
 
 #include "../connection.h"
@@ -20,7 +21,9 @@
 
 #include <sys/param.h>
 
-/* Counts a head or a body that is no longer small; `size` is the total so far. */
+/* Counts the `size` bytes of the current request against the server's memory limit, unless the
+ * request is small.  `size` is the total so far, not an increment.  Returns false and fills
+ * `refusal` if the bytes do not fit. */
 static bool count_input(struct connection *connection, size_t size, struct refusal *refusal)
 {
     if (size <= SMALL_BODY_MAX || size <= connection->buffered)
@@ -31,8 +34,9 @@ static bool count_input(struct connection *connection, size_t size, struct refus
     return true;
 }
 
-/* Once it is no longer small, a body counts with its announced length.  Otherwise many bodies that
- * have just begun would take the memory that any one of them needs to finish. */
+/* Counts `added` more bytes of a body against the memory limit.  Once a body exceeds
+ * SMALL_BODY_MAX, it reserves its whole Content-Length.  Otherwise many half-received bodies could
+ * fill the limit, and none of them could finish. */
 static bool count_body(struct connection *connection, size_t added, struct refusal *refusal)
 {
     uint64_t announced = connection->body_size + connection->body_left;
@@ -58,14 +62,17 @@ static bool scan_chunks(struct connection *connection, size_t added, struct refu
     return true;
 }
 
-/* The last `added` bytes of the input belong to a body, or follow it. */
+/* Validates and counts the last `added` bytes of the input while a body is arriving.  Some of those
+ * bytes may already belong to the next request. */
 static bool filter_body(struct connection *connection, size_t added, struct refusal *refusal)
 {
     bool chunked = connection->head.chunked;
     if (!count_body(connection, added, refusal) ||
         (chunked && !scan_chunks(connection, added, refusal)))
         return false;
-    /* If the input ends with a chunk's data, evhttp keeps a whole buffer for even one byte. */
+    /* Keep evhttp waiting while the input ends exactly at the end of a chunk's data.  evhttp would
+     * then move the input's whole buffer into the body, even for a chunk of one byte, and tiny
+     * chunks could hold much uncounted memory. */
     if (chunked)
         connection_let_evhttp_read(connection, connection->chunks.state != CHUNK_DATA_CR);
     connection->body_left -= MIN(added, connection->body_left);
@@ -74,12 +81,14 @@ static bool filter_body(struct connection *connection, size_t added, struct refu
     return true;
 }
 
-/* The input begins with a valid head, and has `rest` bytes after it. */
+/* Lets evhttp parse the validated request line and headers, and prepares for the body.  `rest` is
+ * the number of input bytes that follow the headers. */
 static bool pass_head(struct connection *connection, size_t rest, struct refusal *refusal)
 {
     struct head *head = &connection->head;
     connection_let_evhttp_read(connection, true);
-    /* An unexpected body: the request is answered, but nothing after it is trusted. */
+    /* These methods should have no body, and a proxy may disagree with us about where the next
+     * request begins.  So answer this request, and then close the connection. */
     if (head->has_body && (head->method & (HTTP_GET | HTTP_HEAD | HTTP_OTHER)) != 0)
         head->close = true;
     if (!head->has_body || head->body_unread) {
@@ -88,7 +97,9 @@ static bool pass_head(struct connection *connection, size_t rest, struct refusal
     }
     connection->chunks = (struct chunk_scanner){ 0 };
     connection->body_left = head->content_length;
-    connection->body_size = connection->buffered; /* a large head */
+    /* If the headers were large enough to count against the memory limit, the body's count starts
+     * from their size. */
+    connection->body_size = connection->buffered;
     connection_set_phase(connection, PHASE_BODY);
     return filter_body(connection, rest, refusal);
 }
@@ -111,7 +122,8 @@ static bool filter_head(struct connection *connection, size_t added, struct refu
            pass_head(connection, size - end, refusal);
 }
 
-/* Validates the last `added` bytes of the input.  Pipelined requests are validated later. */
+/* Validates the last `added` bytes of the input, as the connection's phase requires.  Bytes that
+ * arrive while a request is handled or answered wait until input_filter_next. */
 static void filter_input(struct connection *connection, size_t added)
 {
     struct refusal refusal;
@@ -145,7 +157,8 @@ void input_filter_attach(struct connection *connection)
     require_memory(connection->input_watch != NULL);
 }
 
-/* One pipelined byte would keep the whole buffer of the last request. */
+/* Moves the `size` remaining bytes of the input into a new, small buffer.  Otherwise a single
+ * pipelined byte would keep the large buffer of the previous request allocated. */
 static void copy_to_small_buffer(struct connection *connection, struct evbuffer *input, size_t size)
 {
     struct blob *rest = blob_new(size);

@@ -4,9 +4,10 @@
 
 #include "../server_state.h"
 
-/* From now on all input of this new connection passes the filter. */
+/* Installs the filter on a new connection.  Call it before the connection's first read. */
 void input_filter_attach(struct connection *connection);
-/* The response to the current request was sent: reads the next request, or closes. */
+/* Call this when evhttp has ended a response and keeps the connection open.  It starts on the next
+ * request, or closes the connection if the server is stopping. */
 void input_filter_next(struct connection *connection);
 
 #endif

@@ -1,4 +1,5 @@
-/* query.c - parses a query. libevent's own parser refuses "?flag" and cuts values at NUL. */
+/* query.c - splits and decodes the query of a URL.  We do not use libevent's parser, because it
+ * refuses a parameter without '=', as in "?flag", and cuts a value at %00. */
 #include "query.h"
 
 #include <holdfast/percent.h>
@@ -26,7 +27,8 @@ static const char *parse_one(struct slice text, struct query *query, unsigned ch
         return "the name of a query parameter contains a NUL byte";
     name[size] = '\0';
     parameter->name = (const char *)name;
-    /* The terminator takes the place of the '=' or '&' that followed. */
+    /* The name's NUL needs no extra room in `space`, because the '=' or '&' after the name is not
+     * copied. */
     *space += size + 1;
     if (!percent_decode(value, true, *space, &size))
         return "a percent sign in the query must be followed by two hex digits";
@@ -47,7 +49,7 @@ const char *query_parse(struct slice text, struct query *query, unsigned char *s
         const char *ampersand = memchr(at, '&', left);
         size_t size = ampersand != NULL ? (size_t)(ampersand - at) : left;
         size_t step = ampersand != NULL ? size + 1 : size;
-        if (size > 0) { /* "a=1&&b=2" and a trailing '&' do no harm */
+        if (size > 0) { /* Skip empty parameters, as in "a=1&&b=2" or after a trailing '&'. */
             const char *why = parse_one(slice_of(at, size), query, &space);
             if (why != NULL)
                 return why;

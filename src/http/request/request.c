@@ -1,4 +1,7 @@
-/* request.c - one request as the handler sees it: decoded, with lengths. */
+/* request.c - creates the struct http_request that a handler gets, and implements its accessors.
+ *
+ * The path and the query are decoded once, into the same allocation as the struct.  Headers and
+ * body stay where evhttp or the HTTP/2 stream has stored them. */
 #include "request.h"
 
 #include "../connection.h"
@@ -36,7 +39,8 @@ static void decode_target(struct http_request *request, struct refusal *refusal)
 struct http_request *request_new(struct connection *connection, enum http_method method,
                                  const char *target, struct refusal *refusal)
 {
-    /* The rest is not zeroed: it is large, and mostly unused. */
+    /* Zero only the fields before the array of query parameters, which is large and mostly
+     * unused. */
     const size_t zeroed = offsetof(struct http_request, query.parameters);
     struct http_request *request =
         memory_grow(NULL, 1, refusal != NULL ? sizeof *request + strlen(target) + 1 : zeroed);
@@ -47,7 +51,8 @@ struct http_request *request_new(struct connection *connection, enum http_method
     request->method = method;
     request->path = request->target = slice_text(target);
     request->address_client = connection->address_client;
-    /* The address from accept(): it cannot be queried once the client has reset the connection. */
+    /* Use the address that evhttp saved from accept().  getpeername() would fail once the client
+     * has reset the connection. */
     char *address;
     evhttp_connection_get_peer(connection->evcon, &address, &(ev_uint16_t){ 0 });
     *stpncpy(request->peer, address, sizeof request->peer - 1) = '\0';
@@ -113,7 +118,8 @@ const char *http_request_header(const struct http_request *request, const char *
     if (!header_list_may_have(&request->headers, strlen(name)))
         return NULL;
     const char *value = evhttp_find_header(evhttp_request_get_input_headers(request->ev), name);
-    return value != NULL ? value + strspn(value, " \t") : NULL; /* evhttp leaves a tab */
+    /* evhttp strips the spaces before a value, but not tabs. */
+    return value != NULL ? value + strspn(value, " \t") : NULL;
 }
 
 static bool find_cookie(struct http_header header, const char *name, struct slice *value)
@@ -131,7 +137,8 @@ static bool find_cookie(struct http_header header, const char *name, struct slic
     return false;
 }
 
-/* HTTP/2 has one header for each cookie, and a proxy may pass them on that way. */
+/* All Cookie headers are searched.  HTTP/2 may send each cookie in its own header, and a proxy may
+ * forward them like that over HTTP/1. */
 bool http_request_cookie(const struct http_request *request, const char *name, struct slice *value)
 {
     struct http_header header;

@@ -1,4 +1,4 @@
-/* request.h - makes the request that the handler sees. */
+/* request.h - creates the struct http_request that a handler gets. */
 #ifndef HTTP_REQUEST_REQUEST_H
 #define HTTP_REQUEST_REQUEST_H
 
@@ -7,8 +7,12 @@
 
 #include <holdfast/http.h>
 
-/* Borrows `target`.  If that is invalid, refusal->status is not 0, and the request must be answered
- * with it.  `refusal` NULL: a gRPC call, whose target is not decoded and has no query. */
+/* Creates a request and decodes its `target`, the path and query.  `target` is borrowed and must
+ * outlive the request.  If the target is invalid, the request is still created, and the caller must
+ * answer it with the error in `refusal`.  Otherwise refusal->status is 0.
+ *
+ * For a gRPC call, pass NULL as `refusal`.  The target is then used as the path without
+ * decoding. */
 struct http_request *request_new(struct connection *connection, enum http_method method,
                                  const char *target, struct refusal *refusal);
 

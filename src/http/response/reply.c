@@ -1,7 +1,10 @@
-/* reply.c - answers through evhttp; usually with a response in one piece.
+/* reply.c - sends HTTP/1 responses through evhttp.
  *
- * While a response is sent, the connection has our callbacks.  evhttp's would read on, and drop the
- * response if the client has shut down its sending side. */
+ * evhttp formats the response into the connection's output, and we write that output to the socket
+ * immediately.  While the response is sent, the bufferevent has our callbacks.  With its own
+ * callbacks, evhttp would keep reading, and would drop the response if the client has shut down its
+ * sending side.  When all output is written, we call evhttp's write callback, which ends the
+ * request. */
 #include "reply.h"
 
 #include "../connection.h"
@@ -31,7 +34,7 @@ struct connection *reply_claim(struct http_request *request)
     return connection;
 }
 
-/* Fails for a line break, too. */
+/* evhttp_add_header fails if memory runs out, or if the name or the value contains a line break. */
 static void add_header(struct evhttp_request *ev, const char *name, const char *value)
 {
     int failed = evhttp_add_header(evhttp_request_get_output_headers(ev), name, value);
@@ -39,7 +42,8 @@ static void add_header(struct evhttp_request *ev, const char *name, const char *
 }
 
 /* If an HTTP/1.0 request asks for keep-alive, evhttp adds "Connection: keep-alive" to the response,
- * even next to our "Connection: close".  So the request's wish is removed before we respond. */
+ * even next to our "Connection: close".  To prevent that, this function removes the request's
+ * Connection headers. */
 static void decline_keep_alive(struct evhttp_request *ev)
 {
     struct evkeyvalq *headers = evhttp_request_get_input_headers(ev);
@@ -54,8 +58,8 @@ static void set_head(struct http_request *request, const struct response *respon
     add_header(ev, "Date", connection->server->date);
     for (size_t i = 0; i < response->n_headers; i++)
         add_header(ev, response->headers[i].name, response->headers[i].value);
-    /* A stranger gets one response, because evhttp would parse its pipelined requests outside the
-     * strangers' budget. */
+    /* A connection that is not yet trusted (`is_stranger`) gets only one response.  Otherwise
+     * evhttp would parse its pipelined requests outside the time limit of stranger_queue.c. */
     connection->head.close |=
         connection->gives_way || connection->is_stranger || connection->server->stopping;
     if (connection->head.close)
@@ -84,7 +88,9 @@ void reply_start(struct http_request *request, const struct response *response,
     reply_flush(request->connection, before, on_written);
 }
 
-/* With TLS callbacks are deferred, so this one may be for earlier output. */
+/* Ends the response once all output is written, and then closes the connection or reads the next
+ * request.  With TLS, write callbacks are deferred, so this function may be called while output
+ * remains. */
 static void finish_if_written(struct bufferevent *bev, void *arg)
 {
     struct connection *connection = arg;
@@ -105,14 +111,16 @@ static void finish_if_written(struct bufferevent *bev, void *arg)
         evhttp_send_reply_end(connection->unended);
     else
         connection->evhttp.on_written(bev, connection->evcon);
-    if (server->by_fd[fd] != NULL) /* else evhttp has closed it, as the client asked */
+    /* evhttp has freed the connection if the client sent "Connection: close". */
+    if (server->by_fd[fd] != NULL)
         input_filter_next(connection);
 }
 
 static void finish(struct http_request *request, struct evhttp_request *unended)
 {
     struct connection *connection = request->connection;
-    /* While a connection closes, evhttp keeps the request.  Free the body, which may be large. */
+    /* While a connection closes, evhttp keeps the request.  Free the request's body now, since it
+     * may be large. */
     if (connection->head.close) {
         struct evbuffer *body = evhttp_request_get_input_buffer(request->ev);
         evbuffer_drain(body, evbuffer_get_length(body));
@@ -169,7 +177,8 @@ bool http_reply_fits(struct http_request *request, size_t size)
     if (size <= SMALL_BODY_MAX || request->connection == NULL ||
         evict_for_bytes(request->connection, size))
         return true;
-    /* The client may have pipelined more such requests. */
+    /* Close after the error response, because the client may have pipelined more requests for large
+     * responses. */
     request->connection->head.close = true;
     return false;
 }

@@ -1,4 +1,5 @@
-/* reply.h - what all kinds of replies share. */
+/* reply.h - the steps of sending a response, shared by whole responses (reply.c), streamed
+ * responses (stream.c) and protocol upgrades (tunnel.c). */
 #ifndef HTTP_RESPONSE_REPLY_H
 #define HTTP_RESPONSE_REPLY_H
 
@@ -7,19 +8,26 @@
 
 #include <holdfast/blob.h>
 
-/* http_reply with an assembled head. */
+/* Sends a whole response and frees the request.  This is http_reply for a caller that already has a
+ * struct response. */
 void reply_send(struct http_request *request, const struct response *response, struct slice body);
-/* Marks a request as answered.  NULL: its connection is gone, and so is the request now. */
+/* Marks an HTTP/1 request as answered, and returns its connection.  If the connection has ended,
+ * frees the request and returns NULL. */
 struct connection *reply_claim(struct http_request *request);
-/* Lets evhttp write the head of a response whose body follows in parts. */
+/* Sends the status line and headers of a response whose body follows in parts.  If they cannot be
+ * written at once, the loop calls `on_written` later. */
 void reply_start(struct http_request *request, const struct response *response,
                  bufferevent_data_cb on_written);
-/* Must follow each call that makes evhttp write: sends the output, and calls `on_written` from the
- * loop if some of it had to wait.  `before`: the length of the output before that call. */
+/* Sends what evhttp has just added to the connection's output.  Call it after each evhttp function
+ * that writes, because it also replaces the callbacks which evhttp installs.  `before` is the
+ * length of the output before that evhttp call.  If some output has to wait, the loop calls
+ * `on_written` later. */
 void reply_flush(struct connection *connection, size_t before, bufferevent_data_cb on_written);
-/* Frees an answered request. */
+/* Frees an answered request.  If the connection has ended, it also frees evhttp's request, which we
+ * own in that case. */
 void reply_drop(struct http_request *request);
-/* Ends a response that reply_start began, and frees the request. */
+/* Ends a response that reply_start began, and frees the request.  If `chunked` is set, it first
+ * sends the final, empty chunk. */
 void reply_end(struct http_request *request, bool chunked);
 
 #endif

@@ -1,5 +1,6 @@
-/* response.c - assembles the heads of responses, and sends the errors that the server itself
- * reports: malformed, too large or too slow requests.  The server's owner formats their bodies. */
+/* response.c - assembles the status and headers of a response.  It also sends the errors that the
+ * server reports without the handler, for malformed, too large or too slow requests.  The callback
+ * server->error_body formats the bodies of those errors. */
 #include "response.h"
 
 #include "../connection.h"
@@ -13,7 +14,9 @@ void response_init(struct response *response, int status, const char *content_ty
     ASSERT(n_headers <= HTTP_HEADERS_MAX);
     if (response_has_body(status) && content_type != NULL)
         *at++ = (struct http_header){ "Content-Type", content_type };
-    if (response_has_body(status) && size != UINT64_MAX) /* evhttp would omit it for HEAD */
+    /* We set Content-Length ourselves, because evhttp would omit it in the response to a HEAD
+     * request. */
+    if (response_has_body(status) && size != UINT64_MAX)
         *at++ = (struct http_header){ "Content-Length", text_number(size, response->length).data };
     for (size_t i = 0; i < n_headers; i++)
         *at++ = headers[i];
@@ -68,7 +71,8 @@ bool refuse_wants_silence(const struct refusal *refusal, struct slice headers)
            memmem(headers.data, headers.size, type, sizeof type - 1) != NULL;
 }
 
-/* evhttp has no way to answer a request before it is complete. */
+/* Formats a status line and headers without evhttp, which cannot answer a request before the
+ * request is complete. */
 static void write_head(struct evbuffer *out, const char *date, const struct response *head)
 {
     require_memory(evbuffer_add_printf(out, "HTTP/1.1 %d %s\r\nDate: %s\r\n", head->status,
@@ -84,7 +88,9 @@ void refuse(struct connection *connection, const struct refusal *refusal)
     struct evbuffer *out = bufferevent_get_output(connection->bev);
     size_t before = evbuffer_get_length(out);
     struct slice unparsed = { 0 };
-    bool is_head = false; /* a HEAD has no PHASE_BODY */
+    /* The response to a HEAD request must have no body.  A HEAD request never reaches PHASE_BODY,
+     * so only PHASE_HEAD needs the check. */
+    bool is_head = false;
     struct error_response error;
     if (connection->phase == PHASE_HEAD) {
         unparsed = slice_of(evbuffer_pullup(in, -1), evbuffer_get_length(in));

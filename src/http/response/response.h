@@ -1,4 +1,5 @@
-/* response.h - the heads of responses, and the errors that do not come from the handler. */
+/* response.h - the status and headers of a response, and the errors that the server reports without
+ * the handler. */
 #ifndef HTTP_RESPONSE_RESPONSE_H
 #define HTTP_RESPONSE_RESPONSE_H
 
@@ -9,7 +10,9 @@
 #include <holdfast/http.h>
 #include <holdfast/text.h>
 
-/* For both versions of HTTP; without Date and Connection.  It points into itself. */
+/* The status and headers of a response, for HTTP/1 and HTTP/2.  The sender adds Date and
+ * Connection.  Do not copy the struct: the value of its Content-Length header points to its own
+ * field `length`. */
 struct response {
     int status;
     size_t n_headers;
@@ -28,22 +31,31 @@ static inline bool response_has_body(int status)
     return status >= 200 && status != 204 && status != 304;
 }
 
-/* Borrows the strings.  `content_type` may be NULL, and `size` UINT64_MAX: unknown. */
+/* Fills `response` with Content-Type, Content-Length and `headers`.  The strings are borrowed, not
+ * copied.  Pass NULL to omit Content-Type, and a `size` of UINT64_MAX to omit Content-Length. */
 void response_init(struct response *response, int status, const char *content_type, uint64_t size,
                    const struct http_header *headers, size_t n_headers);
-/* The reason phrase of a refusal, and where evhttp has none or an old one; else NULL. */
+/* Returns the reason phrase for a status, such as "Bad Request".  Returns NULL if evhttp's own
+ * phrase should be used.  Each status that refuse() can send has a phrase here. */
 const char *response_reason(int status);
 
-/* Sets 429 for the limit on buffered bytes; returns false. */
+/* Sets `refusal` to the status 429, with a message that the memory limit `buffered_max` is reached.
+ * Always returns false. */
 bool refusal_overloaded(struct refusal *refusal, const struct http_server *server);
-/* Counts the refusal and lets the server's owner format it. */
+/* Builds the error response for `refusal` in `out`, and counts the request as rejected.  Nothing is
+ * sent yet. */
 void refuse_describe(const struct connection *connection, const struct refusal *refusal,
                      struct error_response *out);
-/* Whether to close the connection or stream without a response.  A browser's EventSource retries
- * after that, but gives up on any status other than 200.  Only the handler can send the error as an
- * event, because that needs the CORS headers.  `headers` must include Accept, if there is one. */
+/* Returns true if a refused request should get no response, only a closed connection or stream.
+ * That applies to temporary errors (408, 429) for a browser's EventSource, which reconnects after a
+ * close but gives up for good on any status other than 200.  `headers` is any text that includes
+ * the value of the request's Accept header.
+ *
+ * The server cannot send the error as an event with status 200 instead, because that needs the CORS
+ * headers, which only the handler knows. */
 bool refuse_wants_silence(const struct refusal *refusal, struct slice headers);
-/* Answers the current request, which evhttp has not completed, and closes the connection. */
+/* Answers the current HTTP/1 request with an error and closes the connection.  Use it for a request
+ * that evhttp has not yet passed to us. */
 void refuse(struct connection *connection, const struct refusal *refusal);
 
 #endif

@@ -1,8 +1,9 @@
-/* stream.c - responses whose body is sent in parts: downloads of a known size, and live events.
+/* stream.c - responses whose body is sent in parts: downloads of a known size, and live streams of
+ * events, whose size is unknown.
  *
- * A part goes to the socket immediately, so an idle stream has no event and an empty buffer.
- * Output accumulates only if the client lags; the sender must then wait until it has drained below
- * the stream's limit.
+ * Each part goes to the socket immediately, so an idle stream has no write event and an empty
+ * buffer.  Output accumulates only if the client reads too slowly.  The sender must then wait until
+ * the output has drained below the stream's limit.
  *
  * With HTTP/2, h2_http.c queues the parts instead. */
 #include "../connection.h"
@@ -20,16 +21,21 @@
 
 #include <stdlib.h>
 
-enum { LIVE_UNSENT_MAX = 16 * 1024 }; /* small, because there may be thousands of live streams */
+/* The sender of a live stream must pause when more than this many bytes are unsent.  The limit is
+ * small because a server may have thousands of live streams. */
+enum { LIVE_UNSENT_MAX = 16 * 1024 };
 
 struct http_stream {
-    struct http_request *request; /* HTTP/1 */
-    struct h2_stream *h2;         /* or HTTP/2 */
+    /* Exactly one of `request` and `h2` is set: `request` for HTTP/1, and `h2` for HTTP/2. */
+    struct http_request *request;
+    struct h2_stream *h2;
     struct http_stream_events events;
-    uint64_t missing;     /* of the announced size */
-    size_t unsent_max;    /* a client with more unsent bytes is lagging */
-    size_t request_bytes; /* HTTP/1: counted for its head and body, which stay in memory */
-    bool lagging;         /* `ready` is due */
+    uint64_t missing;  /* The bytes of the announced Content-Length that are still to be sent. */
+    size_t unsent_max; /* With more unsent bytes than this, the sender must wait for the client. */
+    /* For HTTP/1, the bytes that the request's head and body count against the memory limit.  The
+     * request stays in memory until the stream ends. */
+    size_t request_bytes;
+    bool lagging; /* True while the sender waits for the `ready` callback. */
 };
 
 static void on_written(struct bufferevent *bev, void *arg)
@@ -83,7 +89,8 @@ struct http_stream *http_reply_stream(struct http_request *request, const char *
     struct response response;
     ASSERT(request->method != HTTP_HEAD);
     if (connection == NULL || (request->stream != NULL && request->stream->closed)) {
-        http_reply(request, 200, NULL, NULL, 0, slice_of(NULL, 0)); /* only frees it */
+        /* The client is gone, so this call sends nothing and only frees the request. */
+        http_reply(request, 200, NULL, NULL, 0, slice_of(NULL, 0));
         return NULL;
     }
     response_init(&response, 200, content_type, size != HTTP_STREAM_LIVE ? size : UINT64_MAX,
@@ -96,7 +103,8 @@ struct http_stream *http_reply_stream(struct http_request *request, const char *
         return stream;
     }
     reply_claim(request);
-    /* Thousands of streams may stay open for a long time, and the query is no longer needed. */
+    /* Shrink the request by cutting off its parsed query, which is no longer needed.  Thousands of
+     * streams may stay open for a long time. */
     request = memory_grow(request, 1, offsetof(struct http_request, query));
     connection->request = stream->request = request;
     stream->request_bytes = connection->buffered;
@@ -104,7 +112,9 @@ struct http_stream *http_reply_stream(struct http_request *request, const char *
     connection->on_close_arg = stream;
     connection->streaming = size == HTTP_STREAM_LIVE;
     stream->unsent_max = connection->streaming ? LIVE_UNSENT_MAX : HTTP_STREAM_PART;
-    connection->head.close |= connection->streaming && connection->head.http10; /* no chunks */
+    /* HTTP/1.0 has no chunks, so only closing the connection can mark the end of a body of unknown
+     * size. */
+    connection->head.close |= connection->streaming && connection->head.http10;
     bufferevent_setwatermark(connection->bev, EV_WRITE, stream->unsent_max, 0);
     reply_start(request, &response, on_written);
     return stream;
@@ -143,7 +153,10 @@ bool http_stream_send(struct http_stream *stream, struct blob *bytes)
     http_add_blob(part, bytes);
     evhttp_send_reply_chunk(stream->request->ev, part);
     if (before > 0 &&
-        evbuffer_get_length(out) <= LIVE_UNSENT_MAX) /* each part takes 1 KiB or more */
+        /* Each queued part occupies an evbuffer segment of at least 1 KiB, however small the part
+         * is.  Merge the waiting parts, so that a slow client does not hold much more memory than
+         * its bytes. */
+        evbuffer_get_length(out) <= LIVE_UNSENT_MAX)
         require_memory(evbuffer_pullup(out, -1) != NULL);
     reply_flush(connection, before, on_written);
     stream->lagging = stream->lagging || evbuffer_get_length(out) > stream->unsent_max;

@@ -1,7 +1,8 @@
-/* tunnel.c - connections taken over from HTTP after a 101.
+/* tunnel.c - connections that switch from HTTP to another protocol with status 101.  Nodes use such
+ * connections for their links.
  *
- * They have our callbacks, and evhttp's request stays open until the connection ends, so evhttp
- * never reads from them again. */
+ * After the 101, the bufferevent has our callbacks.  evhttp's request stays open until the
+ * connection ends, so evhttp never reads from the connection again. */
 #include "../connection.h"
 #include "../server_state.h"
 #include "reply.h"
@@ -30,7 +31,8 @@ static void on_written(struct bufferevent *bev, void *arg)
 {
     struct connection *connection = arg;
     struct http_tunnel *tunnel = connection->on_close_arg;
-    /* TLS callbacks are deferred, so more may have been added. */
+    /* With TLS, write callbacks are deferred, so more output may have been added since this one was
+     * triggered. */
     if (connection_unsent(connection) > 0)
         return;
     bufferevent_disable(bev, EV_WRITE);
