@@ -66,7 +66,7 @@ enum tls_reload tls_reload(struct tls *tls, bool now, char *why);
  * if the settings use a cluster key. */
 int64_t tls_expires(const struct tls *tls);
 /* Returns a number that increases each time the files are loaded. */
-unsigned tls_version(const struct tls *tls);
+unsigned tls_generation(const struct tls *tls);
 /* Returns true if a server with these settings also accepts plain HTTP, and a client falls back to
  * plain HTTP when the other side has no TLS.  A reload never changes the answer.  Returns false if
  * `tls` is NULL. */

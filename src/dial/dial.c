@@ -224,7 +224,9 @@ static void advance(struct dial *dial)
 {
     struct timeval delay = { .tv_usec = ATTEMPT_DELAY_MS * 1000 };
     while (dial->n_started < dial->n_attempts) {
-        if (start_attempt(dial, &dial->attempts[dial->n_started++])) {
+        struct attempt *attempt = &dial->attempts[dial->n_started];
+        dial->n_started++;
+        if (start_attempt(dial, attempt)) {
             event_add(dial->timer, &delay);
             return;
         }

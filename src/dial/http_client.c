@@ -36,7 +36,7 @@ struct http_client {
     char host[256];
     uint16_t port;
     /* A partial copy of the caller's request, with only the fields that dial_start reads. */
-    struct http_client_request dialing;
+    struct http_client_request dial_settings;
     bool may_be_plain;
     struct socket_address remote;
     struct bufferevent *bev;
@@ -93,7 +93,7 @@ static void retry_without_tls(struct http_client *client)
     struct event_base *base = bufferevent_get_base(client->bev);
     event_del(client->timer);
     bufferevent_free(client->bev);
-    client->dialing.hint = (struct http_client_hint){ client->remote, true };
+    client->dial_settings.hint = (struct http_client_hint){ client->remote, true };
     dial_with(client, bufferevent_socket_new(base, -1, BEV_OPTIONS));
 }
 
@@ -145,7 +145,8 @@ static void on_read(struct bufferevent *bev, void *arg)
     }
     *end = '\0';
     const char *length = strcasestr(head, length_header);
-    size_t head_size = (size_t)(end - head) + 4, size = 0;
+    size_t head_size = (size_t)(end - head) + strlen("\r\n\r\n");
+    size_t size = 0;
     if (status == 101)
         size = client->upgrade_size;
     else if (length != NULL)
@@ -199,6 +200,9 @@ static void on_dialed(void *arg, const struct dial_result *result)
         send_request(client);
 }
 
+/* Besides real timeouts, the timer reports an invalid address.  For that, http_client_start
+ * activates it with EV_READ, so that the caller's callback runs from the event loop like for any
+ * other failure. */
 static void on_timer(evutil_socket_t fd, short what, void *arg)
 {
     (void)fd;
@@ -214,7 +218,7 @@ static void dial_with(struct http_client *client, struct bufferevent *bev)
     client->bev = bev;
     bufferevent_setcb(bev, on_read, NULL, on_event, client);
     client->dial = dial_start(bufferevent_get_base(bev), client->host, client->port,
-                              &client->dialing, on_dialed, client);
+                              &client->dial_settings, on_dialed, client);
 }
 
 struct http_client *http_client_start(struct event_base *base,
@@ -224,9 +228,9 @@ struct http_client *http_client_start(struct event_base *base,
     char why[ADDRESS_WHY_MAX];
     struct http_client *client = memory_new(sizeof *client);
     *client = (struct http_client){
-        .dialing = { .hint = request->hint,
-                     .full_segments = request->full_segments,
-                     .connect_timeout_ms = request->connect_timeout_ms },
+        .dial_settings = { .hint = request->hint,
+                           .full_segments = request->full_segments,
+                           .connect_timeout_ms = request->connect_timeout_ms },
         .may_be_plain = tls_is_optional(request->tls),
         .request = evbuffer_new(),
         .timer = http_event_new(base, 0, -1, 0, on_timer, client),

@@ -73,7 +73,8 @@ struct lookup *lookup_start(struct event_base *base, lookup_run_fn *run, const v
     lookup->done = done;
     lookup->arg = arg;
     memcpy(lookup->query, query, size);
-    if (++n_lookups > LOOKUPS_MAX || lookup->fd < 0 ||
+    unsigned n_running = atomic_fetch_add(&n_lookups, 1) + 1;
+    if (n_running > LOOKUPS_MAX || lookup->fd < 0 ||
         !thread_start(&thread, "lookup", run_thread, lookup)) {
         lookup->references = 1;
         release(lookup);

@@ -29,7 +29,7 @@ enum {
      * client that does not read from holding much kernel memory; in practice such a client holds
      * about twice this size. */
     UNSENT_MAX = 32 * 1024,
-    LOG_AGAIN_MS = 10 * 1000,
+    HANDSHAKE_LOG_INTERVAL_MS = 10 * 1000,
     /* Accepting pauses for one loop iteration after this many sockets.  With TLS, setting up that
      * many connections takes a few milliseconds. */
     ACCEPT_BURST_MAX = 64,
@@ -46,7 +46,10 @@ static void update_listeners(struct http_server *server)
     bool accepts = !server->paused && server->accepts_in_burst < ACCEPT_BURST_MAX;
     for (unsigned i = 0; i < server->listeners.n; i++) {
         struct evconnlistener *listener = evhttp_bound_socket_get_listener(server->sockets[i]);
-        (void)(accepts ? evconnlistener_enable(listener) : evconnlistener_disable(listener));
+        if (accepts)
+            evconnlistener_enable(listener);
+        else
+            evconnlistener_disable(listener);
     }
 }
 
@@ -58,7 +61,8 @@ static void set_paused(struct http_server *server, bool paused)
 
 void accept_count(struct http_server *server)
 {
-    if (++server->accepts_in_burst < ACCEPT_BURST_MAX)
+    server->accepts_in_burst++;
+    if (server->accepts_in_burst < ACCEPT_BURST_MAX)
         return;
     update_listeners(server);
     require_memory(event_add(server->burst_pause, &(struct timeval){ 0 }) == 0);
@@ -126,18 +130,19 @@ static void pass_end_of_input(struct connection *connection)
 static void read_plain(struct connection *connection)
 {
     struct http_server *server = connection->server;
-    size_t most = server->io_size;
+    size_t size_max = server->io_size;
     /* Read little more than the current request can need.  Pipelined requests behind it would wait
      * in memory without counting against the memory limit. */
+    uint64_t expected =
+        server->config.headers_max + connection->body_left + connection->chunks.left;
     if (connection->phase <= PHASE_BODY)
-        most =
-            MIN(most, server->config.headers_max + connection->body_left + connection->chunks.left);
+        size_max = MIN(size_max, expected);
     /* A closing connection ignores its input.  With MSG_TRUNC, the kernel drops the bytes without
      * copying them. */
     bool discards = connection->phase == PHASE_CLOSING;
     if (connection->is_stranger && !discards)
-        most = MIN(most, (size_t)STRANGER_READ_MAX);
-    ssize_t size = recv(connection->fd, server->read_buffer, most, discards ? MSG_TRUNC : 0);
+        size_max = MIN(size_max, (size_t)STRANGER_READ_MAX);
+    ssize_t size = recv(connection->fd, server->read_buffer, size_max, discards ? MSG_TRUNC : 0);
     if (size > 0 && !discards)
         pass_input(connection, (size_t)size);
     else if (size == 0)
@@ -289,11 +294,13 @@ static void reply_to_plain_http(int fd)
         "Connection: close\r\n\r\n"
         "{\"error\":{\"code\":\"tls_required\",\"message\":\"this port speaks https\","
         "\"hint\":\"write https:// instead of http://\"}}\n";
+    enum { DISCARDING_READS_MAX = 8 };
     char unread[4096];
     /* Discard the request first.  Closing a socket with unread input resets the connection, and the
      * client might lose the response. */
-    for (int i = 0; i < 8 && recv(fd, unread, sizeof unread, MSG_DONTWAIT) > 0; i++)
-        ;
+    for (int i = 0; i < DISCARDING_READS_MAX; i++)
+        if (recv(fd, unread, sizeof unread, MSG_DONTWAIT) <= 0)
+            break;
     (void)!send(fd, response, sizeof response - 1, MSG_DONTWAIT | MSG_NOSIGNAL);
 }
 
@@ -303,7 +310,7 @@ static void log_handshake_failure(struct connection *connection, const char *why
     char *host;
     server->handshakes_failed++;
     if (server->handshake_logged_ms != 0 &&
-        server->now_ms - server->handshake_logged_ms < LOG_AGAIN_MS)
+        server->now_ms - server->handshake_logged_ms < HANDSHAKE_LOG_INTERVAL_MS)
         return;
     evhttp_connection_get_peer(connection->evcon, &host, &(ev_uint16_t){ 0 });
     log_recurring(LOG_LEVEL_WARN, "refused a connection without valid TLS",
@@ -329,7 +336,7 @@ static void close_tls(struct connection *connection)
 
 /* evhttp calls this just before it frees its connection.  Every way of closing a connection ends
  * here. */
-static void on_gone(struct evhttp_connection *evcon, void *arg)
+static void on_evhttp_close(struct evhttp_connection *evcon, void *arg)
 {
     struct connection *connection = arg;
     struct http_server *server = connection->server;
@@ -403,11 +410,11 @@ static void on_closing_written(struct bufferevent *bev, void *arg)
         return;
     /* Shut down only our sending side, and let the client close first.  If the client is still
      * sending, a full close would reset the connection, and the client might lose the response. */
-    if (!connection->shut) {
+    if (!connection->output_closed) {
         tls_close_notify(bev);
         (void)shutdown(connection->fd, SHUT_WR);
     }
-    connection->shut = true;
+    connection->output_closed = true;
 }
 
 void connection_close_gracefully(struct connection *connection)
@@ -442,7 +449,8 @@ static void add_to_server(struct http_server *server, struct connection *connect
     connection->address_client = connection->client;
     budget_add(&server->connection_budget, connection->client, 1);
     server->stats.connections_total++;
-    if (++server->stats.connections_open >= server->config.connections_max)
+    server->stats.connections_open++;
+    if (server->stats.connections_open >= server->config.connections_max)
         accept_pause(server);
 }
 
@@ -459,17 +467,19 @@ struct connection *connection_new(struct http_server *server, int fd, struct soc
     connection->server = server;
     connection->fd = fd;
     connection->secure = secure;
-    connection->tls_version = secure ? tls_version(server->config.tls) : 0;
-    connection->since_ms = connection->stranger_since_ms = server->now_ms;
+    connection->tls_generation = secure ? tls_generation(server->config.tls) : 0;
+    connection->since_ms = server->now_ms;
+    connection->stranger_since_ms = server->now_ms;
     connection->is_stranger = secure || server->config.members_only;
     stranger_init(&connection->stranger, address, connection);
     int priority = connection->is_stranger ? server->stranger_priority : server->priority;
     connection->readable =
         http_event_new(server->base, priority, fd, EV_READ | EV_PERSIST, on_readable, connection);
-    connection->bev = server->accepted = bev;
+    connection->bev = bev;
+    server->accepted = bev;
     server->evhttp_accept.call(NULL, fd, address, address_size, server->evhttp_accept.arg);
     connection->evcon = evhttp_internals_connection(bev, &connection->evhttp);
-    evhttp_connection_set_closecb(connection->evcon, on_gone, connection);
+    evhttp_connection_set_closecb(connection->evcon, on_evhttp_close, connection);
     connection_let_evhttp_read(connection, false);
     connection_resume_reading(connection);
     /* evhttp resets the bufferevent's priority when it sets the socket, so set the priority

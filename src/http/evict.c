@@ -4,7 +4,7 @@
  * memory.  Larger ones count against a budget of bytes.
  *
  * Eviction makes two choices.  The budget (budget.h) names the client that holds the most, the
- * "victim".  Then `enum step` decides which connections of that client, and of clients that hold
+ * "victim".  Then `enum stage` decides which connections of that client, and of clients that hold
  * nearly as much, are closed first.  docs/internals/FAIRNESS.md has the rules. */
 #include "evict.h"
 
@@ -28,6 +28,8 @@ enum {
     /* Freed memory is returned to the system after a burst only if the burst used at least this
      * much. */
     TRIM_BYTES = 8 * 1024 * 1024,
+    /* A burst counts as over when the memory in use has fallen to a quarter of its peak. */
+    TRIM_RATIO = 4,
 };
 
 /* Returns the idle time of a stranger, a connection that is not yet trusted (stranger_queue.h).
@@ -50,15 +52,16 @@ static uint64_t idle_ms(const struct connection *c)
     return c->server->now_ms - (has_grown ? c->body_grew_ms : c->since_ms);
 }
 
-static void record(struct http_server *server, enum overload limit)
+static void record_overload(struct http_server *server, enum overload limit)
 {
     if (server->config.client_of != NULL)
         overload_record(limit);
 }
 
-enum step {
-    IDLE,
-    /* Connections of clients that do not wait for the handler, even if they are active.  They are
+/* The kinds of connections that eviction closes, in the order in which it tries them. */
+enum stage {
+    IDLE, /* Connections of clients that have made no progress for `evict_after_ms`. */
+    /* Connections that transfer a request or a response, or use HTTP/2.  They are
      * closed only in a flood of connections, or when the memory budget is overdrawn. */
     TRANSFERRING,
     /* Connections with live streams or gRPC calls.  Their clients can resume on this node or
@@ -83,60 +86,81 @@ struct need {
     const struct connection *except;
 };
 
+/* Returns true if closing `c` would free the scarce resource, and `c` belongs to the client that
+ * must give some up (need->victim) or to a client that holds nearly as much. */
 static bool would_help(const struct connection *c, const struct need *need)
 {
     const struct budget_victim *victim = &need->victim;
-    bool bytes = need->limit == OVERLOAD_BUFFERS;
-    struct budget *budget = bytes ? c->server->byte_budget : &c->server->connection_budget;
-    return c != need->except && !c->in_use && (!bytes || c->buffered > 0) &&
-           (c->client & CLIENT_IDENTITY) == (victim->client & CLIENT_IDENTITY) &&
-           budget_held(budget, c->client) >= victim->held - MIN(victim->excess, victim->held / 2);
+    bool needs_bytes = need->limit == OVERLOAD_BUFFERS;
+    if (c == need->except || c->is_dispatching || (needs_bytes && c->buffered == 0))
+        return false;
+    /* Authenticated and anonymous clients have separate parts of a budget. */
+    if ((c->client & CLIENT_IDENTITY) != (victim->client & CLIENT_IDENTITY))
+        return false;
+    struct budget *budget = needs_bytes ? c->server->byte_budget : &c->server->connection_budget;
+    uint64_t victim_loses = MIN(victim->excess, victim->held / 2);
+    return budget_held(budget, c->client) >= victim->held - victim_loses;
 }
 
-/* Rates a connection as a candidate for eviction in this step.  0 means that the connection stays.
+/* Rates a connection as a candidate for eviction in this stage.  0 means that the connection stays.
  * evict() closes the candidates that score more than half of the highest score, oldest connection
  * first. */
-static uint64_t score_of(const struct connection *c, const struct need *need, enum step step)
+static uint64_t score_of(const struct connection *c, const struct need *need, enum stage stage)
 {
     uint64_t idle = idle_ms(c) >= c->server->config.evict_after_ms ? idle_ms(c) : 0;
     bool handling = c->phase == PHASE_HANDLING;
     const uint64_t scores[] = {
         [IDLE] = handling || c->trusted ? 0 : idle,
-        [TRANSFERRING] = !handling && !c->trusted,
-        [STREAMING] = c->streaming,
+        [TRANSFERRING] = handling || c->trusted ? 0 : 1,
+        [STREAMING] = c->streaming ? 1 : 0,
         [TRUSTED] = handling ? 0 : idle,
         [WAITING] = handling && c->request != NULL && !c->cancelled ? idle : 0,
-        [BUSY] = !c->gives_way,
+        [BUSY] = c->closes_for_others ? 0 : 1,
     };
-    return scores[step] > 0 && would_help(c, need) ? scores[step] : 0;
+    return scores[stage] > 0 && would_help(c, need) ? scores[stage] : 0;
 }
 
-/* Evicts up to `need.n` connections of the kind that `step` names.  Returns false if there is no
+/* Closes the connection now, or arranges that it closes after its next response.  Returns false if
+ * the handler declines to answer the connection's waiting request early. */
+static bool evict_connection(struct connection *c, enum stage stage)
+{
+    struct http_server *server = c->server;
+    if (stage == WAITING) {
+        if (!server->config.cancel(server->arg, c->request, HTTP_CONNECTION_NEEDED))
+            return false;
+        c->cancelled = true;
+        c->head.close = true;
+    } else if (stage == BUSY) {
+        c->closes_for_others = true;
+    } else {
+        connection_abort(c);
+    }
+    return true;
+}
+
+/* Evicts up to `need.n` connections of the kind that `stage` names.  Returns false if there is no
  * such connection. */
-static bool evict(struct http_server *server, struct need need, enum step step)
+static bool evict(struct http_server *server, struct need need, enum stage stage)
 {
     uint64_t highest = 0;
     struct connection *c, *next;
     TAILQ_FOREACH (c, &server->connections, entry)
-        highest = MAX(score_of(c, &need, step), highest);
+        highest = MAX(score_of(c, &need, stage), highest);
     for (c = TAILQ_FIRST(&server->connections); c != NULL && highest > 0; c = next) {
         next = TAILQ_NEXT(c, entry);
-        if (score_of(c, &need, step) <= highest / 2 ||
-            (step == WAITING &&
-             !server->config.cancel(server->arg, c->request, HTTP_CONNECTION_NEEDED)))
+        if (score_of(c, &need, stage) <= highest / 2 || !evict_connection(c, stage))
             continue;
         server->stats.connections_evicted++;
-        record(server, need.limit);
-        if (step == WAITING)
-            c->cancelled = c->head.close = true;
-        else if (step == BUSY)
-            c->gives_way = true;
-        else
-            connection_abort(c);
-        if (need.n == 0)
+        record_overload(server, need.limit);
+        if (need.n == 0) {
             need.victim = budget_victim(server->byte_budget);
-        if (need.n == 0 ? need.victim.excess == 0 : --need.n == 0)
-            break;
+            if (need.victim.excess == 0)
+                break;
+        } else {
+            need.n--;
+            if (need.n == 0)
+                break;
+        }
     }
     return highest > 0;
 }
@@ -173,8 +197,9 @@ void evict_for_connections(struct http_server *server)
 {
     if (!server->paused || server->paused_by_owner)
         return;
-    struct need need = { OVERLOAD_CONNECTIONS, budget_victim(&server->connection_budget),
-                         server->config.connections_max / EVICT_FRACTION + 1, NULL };
+    struct need need = { .limit = OVERLOAD_CONNECTIONS,
+                         .victim = budget_victim(&server->connection_budget),
+                         .n = server->config.connections_max / EVICT_FRACTION + 1 };
     /* We cannot know how many clients wait in the listen backlog, so assume that the shortage is
      * unlimited. */
     need.victim.excess = UINT64_MAX;
@@ -186,8 +211,10 @@ void evict_for_connections(struct http_server *server)
         return;
     if (server->config.cancel != NULL)
         evict(server, need, WAITING);
-    if (server->config.client_of != NULL &&
-        server->now_ms - server->paused_ms >= 2 * (uint64_t)server->config.evict_after_ms) {
+    /* Closing busy connections is the last resort.  Wait twice `evict_after_ms`, so that the other
+     * connections have had time to become idle, or to have their requests cancelled. */
+    uint64_t patience_ms = 2 * (uint64_t)server->config.evict_after_ms;
+    if (server->config.client_of != NULL && server->now_ms - server->paused_ms >= patience_ms) {
         server->paused_ms = server->now_ms;
         evict(server, need, BUSY);
     }
@@ -196,11 +223,13 @@ void evict_for_connections(struct http_server *server)
 bool evict_for_bytes(struct connection *connection, size_t bytes)
 {
     struct http_server *server = connection->server;
-    struct need need = { OVERLOAD_BUFFERS, { .client = connection->client }, 1, connection };
+    struct need need = {
+        .limit = OVERLOAD_BUFFERS, .victim.client = connection->client, .n = 1, .except = connection
+    };
     while (!connection->trusted && !budget_allows(server->byte_budget, connection->client, bytes)) {
         need.victim.held = budget_held(server->byte_budget, connection->client);
         if (!evict(server, need, IDLE)) {
-            record(server, OVERLOAD_BUFFERS);
+            record_overload(server, OVERLOAD_BUFFERS);
             return false;
         }
     }
@@ -209,10 +238,11 @@ bool evict_for_bytes(struct connection *connection, size_t bytes)
 
 void evict_overdraft(struct http_server *server)
 {
-    for (enum step step = IDLE; step <= TRANSFERRING; step++) {
-        struct need need = { OVERLOAD_BUFFERS, budget_victim(server->byte_budget), 0, NULL };
+    for (enum stage stage = IDLE; stage <= TRANSFERRING; stage++) {
+        struct need need = { .limit = OVERLOAD_BUFFERS,
+                             .victim = budget_victim(server->byte_budget) };
         if (need.victim.excess > 0)
-            evict(server, need, step);
+            evict(server, need, stage);
     }
 }
 
@@ -237,7 +267,8 @@ void evict_trim(struct http_server *server)
     size_t used = server->buffered + (size_t)server->stats.connections_open * SMALL_BODY_MAX;
     if (used > server->buffered_peak)
         server->buffered_peak = used;
-    bool after_burst = server->buffered_peak >= TRIM_BYTES && used <= server->buffered_peak / 4;
+    bool after_burst =
+        server->buffered_peak >= TRIM_BYTES && used <= server->buffered_peak / TRIM_RATIO;
     if (!after_burst && !was_quiet(server))
         return;
     server->buffered_peak = used;

@@ -17,6 +17,7 @@
 #include <string.h>
 #include <unistd.h>
 
+/* Every TLS connection begins with this byte, the record type of a handshake. */
 enum { TLS_HANDSHAKE_RECORD = 22 };
 
 struct silent_socket {
@@ -41,7 +42,7 @@ static void forget(struct silent_socket *silent)
     free(silent);
 }
 
-static void decide(evutil_socket_t fd, short what, void *arg)
+static void choose_protocol(evutil_socket_t fd, short what, void *arg)
 {
     struct silent_socket silent = *(struct silent_socket *)arg;
     unsigned char first = 0;
@@ -52,11 +53,18 @@ static void decide(evutil_socket_t fd, short what, void *arg)
               first == TLS_HANDSHAKE_RECORD);
 }
 
+static void choose_all_protocols(struct http_server *server)
+{
+    while (!LIST_EMPTY(&server->silent)) {
+        struct silent_socket *silent = LIST_FIRST(&server->silent);
+        choose_protocol(event_get_fd(silent->readable), 0, silent);
+    }
+}
+
 void first_byte_on_accept(struct evconnlistener *listener, evutil_socket_t fd,
                           struct sockaddr *address, int size, void *arg)
 {
     struct http_server *server = arg;
-    struct silent_socket *silent;
     uint32_t ms = server->config.headers_timeout_ms;
     (void)listener;
     accept_count(server);
@@ -67,14 +75,13 @@ void first_byte_on_accept(struct evconnlistener *listener, evutil_socket_t fd,
     /* Eviction sees only connections, not the sockets that wait here.  So at the connection limit,
      * turn all waiting sockets into connections. */
     if (server->stats.connections_open + server->n_silent >= server->config.connections_max)
-        while ((silent = LIST_FIRST(&server->silent)) != NULL)
-            decide(event_get_fd(silent->readable), 0, silent);
-    silent = memory_new(sizeof *silent);
+        choose_all_protocols(server);
+    struct silent_socket *silent = memory_new(sizeof *silent);
     silent->server = server;
     memcpy(&silent->address, address, (size_t)size);
     silent->address_size = size;
-    silent->readable =
-        http_event_new(server->base, server->stranger_priority, fd, EV_READ, decide, silent);
+    silent->readable = http_event_new(server->base, server->stranger_priority, fd, EV_READ,
+                                      choose_protocol, silent);
     event_add(silent->readable, &(struct timeval){ ms / 1000, ms % 1000 * 1000 });
     LIST_INSERT_HEAD(&server->silent, silent, entry);
     server->n_silent++;
@@ -82,7 +89,8 @@ void first_byte_on_accept(struct evconnlistener *listener, evutil_socket_t fd,
 
 void first_byte_close_all(struct http_server *server)
 {
-    for (struct silent_socket *silent; (silent = LIST_FIRST(&server->silent)) != NULL;) {
+    while (!LIST_EMPTY(&server->silent)) {
+        struct silent_socket *silent = LIST_FIRST(&server->silent);
         int fd = event_get_fd(silent->readable);
         forget(silent);
         close(fd);

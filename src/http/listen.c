@@ -177,7 +177,9 @@ static enum err bind_host(const char *address, struct listeners *out, char *mess
                  address);
     else
         snprintf(message, HTTP_MESSAGE_MAX, "cannot listen on %s: %s", address, strerror(error));
-    return error == EADDRNOTAVAIL ? ERR_NOT_FOUND : error == EADDRINUSE ? ERR_LOCKED : ERR_IO;
+    if (error == EADDRNOTAVAIL)
+        return ERR_NOT_FOUND;
+    return error == EADDRINUSE ? ERR_LOCKED : ERR_IO;
 }
 
 static enum err bind_list(const char *list, struct listeners *out, char *message)

@@ -132,11 +132,12 @@ static void start_listening(struct http_server *server, const struct listeners *
  * second line of defence. */
 static void set_up_evhttp(struct http_server *server)
 {
+    enum { LIMIT_MARGIN = 1024 };
     server->evhttp = evhttp_new(server->base);
     require_memory(server->evhttp != NULL);
-    evhttp_set_max_headers_size(server->evhttp,
-                                (ev_ssize_t)server->config.headers_max + REQUEST_LINE_MAX + 1024);
-    evhttp_set_max_body_size(server->evhttp, (ev_ssize_t)server->config.body_max + 1024);
+    size_t head_max = server->config.headers_max + REQUEST_LINE_MAX;
+    evhttp_set_max_headers_size(server->evhttp, (ev_ssize_t)head_max + LIMIT_MARGIN);
+    evhttp_set_max_body_size(server->evhttp, (ev_ssize_t)server->config.body_max + LIMIT_MARGIN);
     /* Let every method through, so that the handler can answer 405 with a JSON body. */
     evhttp_set_allowed_methods(server->evhttp, UINT16_MAX);
     evhttp_set_default_content_type(server->evhttp, NULL);

@@ -60,9 +60,9 @@ struct connection {
     int fd;
     bool secure;             /* True if the connection uses TLS. */
     unsigned long tls_error; /* OpenSSL's error code if tls_read has failed, otherwise 0. */
-    /* The value of tls_version() when the client's certificate or key was last checked.  If the
+    /* The value of tls_generation() when the client's certificate or key was last checked.  If the
      * value changes, the TLS files were reloaded and the client is checked again. */
-    unsigned tls_version;
+    unsigned tls_generation;
     /* Caches the common name of the client's certificate.  It is empty until a handler asks for
      * it. */
     char common_name[IDENTITY_NAME_MAX + 1];
@@ -86,7 +86,7 @@ struct connection {
     struct http_request *request;
     /* A streamed response without chunks leaves its request here.  evhttp_send_reply_end is called
      * for the request once all output is written. */
-    struct evhttp_request *unended;
+    struct evhttp_request *request_to_end;
     /* A streamed response, a tunnel or HTTP/2 sets this callback to learn that the connection has
      * ended. */
     void (*on_close)(void *arg);
@@ -94,15 +94,15 @@ struct connection {
     struct h2 *h2; /* The HTTP/2 session, which exists only in PHASE_H2 and while it closes. */
     /* True while handlers run for this HTTP/2 connection.  Eviction must not free the connection
      * under them. */
-    bool in_use;
+    bool is_dispatching;
     /* In PHASE_CLOSING, true once all output is sent and our side of the socket is shut down. */
-    bool shut;
+    bool output_closed;
     /* In PHASE_CLOSING, true if the client has shut down its sending side.  It may still read. */
     bool input_closed;
     /* In PHASE_WRITING, each timer tick compares this value to see whether the client still reads.
      * It holds the number of unsent bytes at the previous tick, or with TLS the total bytes
      * written. */
-    uint64_t unwritten;
+    uint64_t write_progress;
 
     struct head head; /* What the request line and the headers of the current request say. */
     /* In PHASE_BODY, the bytes that are still missing from a body with a Content-Length. */
@@ -119,7 +119,7 @@ struct connection {
      * as `address_client`, and changes when a request authenticates. */
     uint64_t client;
     /* True if eviction has chosen this busy connection: it closes after its next response. */
-    bool gives_way;
+    bool closes_for_others;
     /* True if the handler has identified the sender as a cluster member (http_request_trust). */
     bool trusted;
     bool may_pause; /* True if the current streamed response is exempt from the write timeout. */

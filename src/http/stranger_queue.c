@@ -51,7 +51,8 @@ void stranger_queue_add(struct stranger_queue *queue, struct stranger *stranger)
     ASSERT(!stranger->is_waiting);
     stranger->is_waiting = true;
     TAILQ_INSERT_TAIL(&queue->lines[stranger->line], stranger, entry);
-    if (queue->n_waiting++ == 0)
+    queue->n_waiting++;
+    if (queue->n_waiting == 1)
         request_turn(queue);
 }
 

@@ -24,6 +24,8 @@
 enum {
     INTERVAL_MIN_MS = 5,
     INTERVAL_MAX_MS = 500,
+    TICKS_PER_TIMEOUT = 8,
+    /* A closing connection waits this long for the client to read the last response and close. */
     LINGER_MS = 2000,
     /* Checking that a client is still there costs a system call, so each connection is checked only
      * once in this many ticks. */
@@ -36,7 +38,7 @@ static uint32_t interval_ms(const struct http_config *config)
 {
     uint32_t shortest = MIN(MIN(config->headers_timeout_ms, config->body_timeout_ms),
                             MIN(config->idle_timeout_ms, config->write_timeout_ms));
-    return MAX(MIN(shortest / 8, INTERVAL_MAX_MS), INTERVAL_MIN_MS);
+    return MAX(MIN(shortest / TICKS_PER_TIMEOUT, INTERVAL_MAX_MS), INTERVAL_MIN_MS);
 }
 
 static void update_time(struct http_server *server)
@@ -68,9 +70,11 @@ static bool has_hung_up(const struct connection *connection)
     return poll(&poll_fd, 1, 0) == 1;
 }
 
-static bool is_check_due(const struct connection *connection)
+/* Returns true at one tick in every `period`.  Adding the descriptor spreads the connections evenly
+ * over the ticks. */
+static bool is_check_due(const struct connection *connection, unsigned period)
 {
-    return (connection->server->ticks + (unsigned)connection->fd) % TICKS_PER_CHECK == 0;
+    return (connection->server->ticks + (unsigned)connection->fd) % period == 0;
 }
 
 /* Returns true if the client's machine has stopped answering at the TCP level.
@@ -83,8 +87,9 @@ static bool has_vanished(const struct connection *connection)
 {
     struct tcp_info info = { 0 };
     (void)getsockopt(connection->fd, IPPROTO_TCP, TCP_INFO, &info, &(socklen_t){ sizeof info });
-    return info.tcpi_retransmits + info.tcpi_probes > 1 &&
-           MIN(info.tcpi_last_ack_recv, info.tcpi_last_data_recv) >= TCP_SILENCE_MS;
+    unsigned unanswered = (unsigned)info.tcpi_retransmits + info.tcpi_probes;
+    uint32_t silent_ms = MIN(info.tcpi_last_ack_recv, info.tcpi_last_data_recv);
+    return unanswered > 1 && silent_ms >= TCP_SILENCE_MS;
 }
 
 /* Enforces the write timeout.  A client may read its response slowly, but is disconnected if it
@@ -97,10 +102,10 @@ static void check_output(struct connection *connection)
     /* With TLS, the output buffer shrinks only when a large piece has been written completely.  So
      * measure progress by the bytes written to the socket instead. */
     uint64_t progress = connection->secure ? tls_written(connection->bev) : left;
-    if (waits_for_us && is_check_due(connection) && has_hung_up(connection)) {
+    if (waits_for_us && is_check_due(connection, TICKS_PER_CHECK) && has_hung_up(connection)) {
         connection_abort(connection);
-    } else if (progress != connection->unwritten || waits_for_us) {
-        connection->unwritten = progress;
+    } else if (progress != connection->write_progress || waits_for_us) {
+        connection->write_progress = progress;
         connection->since_ms = server->now_ms;
     } else if (!connection->may_pause &&
                server->now_ms - connection->since_ms > server->config.write_timeout_ms) {
@@ -136,7 +141,7 @@ static void check_deadline(struct connection *connection, uint64_t at_ms)
                          connection->phase == PHASE_TUNNEL || passed >= TCP_PROBE_MS;
     /* After the shutdown, a vanished client looks like a client that has closed the connection.
      * The code for each phase already handles that. */
-    if (may_be_silent && is_check_due(connection) && has_vanished(connection))
+    if (may_be_silent && is_check_due(connection, TICKS_PER_CHECK) && has_vanished(connection))
         (void)shutdown(connection->fd, SHUT_RDWR);
     switch (connection->phase) {
     case PHASE_IDLE:
@@ -174,16 +179,15 @@ static void check_deadline(struct connection *connection, uint64_t at_ms)
 static bool is_still_accepted(struct connection *connection)
 {
     struct tls *tls = connection->server->config.tls;
-    unsigned version = tls_version(tls);
+    unsigned generation = tls_generation(tls);
     /* Cluster members (`trusted`) keep their connections when their certificate expires.  Otherwise
      * the whole cluster would stop at that moment. */
-    if (!connection->trusted &&
-        (connection->server->ticks + (unsigned)connection->fd) % TICKS_PER_EXPIRY_CHECK == 0 &&
+    if (!connection->trusted && is_check_due(connection, TICKS_PER_EXPIRY_CHECK) &&
         tls_has_expired(connection->bev))
         return false;
-    if (connection->tls_version == version)
+    if (connection->tls_generation == generation)
         return true;
-    connection->tls_version = version;
+    connection->tls_generation = generation;
     return tls_is_accepted(tls, connection->bev);
 }
 

@@ -25,9 +25,9 @@ void endpoint_wake(struct endpoint *endpoint)
     event_active(endpoint->iteration_end, EV_TIMEOUT, 0);
 }
 
-unsigned endpoint_tls_version(const struct endpoint *endpoint)
+unsigned endpoint_tls_generation(const struct endpoint *endpoint)
 {
-    return endpoint->config.tls != NULL ? tls_version(endpoint->config.tls) : 0;
+    return endpoint->config.tls != NULL ? tls_generation(endpoint->config.tls) : 0;
 }
 
 bool log_due(uint64_t *last_ms)

@@ -62,7 +62,7 @@ struct endpoint {
 /* Runs the end of the loop iteration, which sends queued frames and reports losses. */
 void endpoint_wake(struct endpoint *endpoint);
 /* Changes with the certificates or keys. */
-unsigned endpoint_tls_version(const struct endpoint *endpoint);
+unsigned endpoint_tls_generation(const struct endpoint *endpoint);
 /* Limits a log line to one in ten seconds. */
 bool log_due(uint64_t *last_ms);
 

@@ -46,7 +46,7 @@ struct stream {
     const struct peer_table *peers;
     struct bufferevent *bev;
     struct http_tunnel *tunnel; /* owns `bev`; NULL: this node has called back */
-    unsigned tls_version;       /* of a call back */
+    unsigned tls_generation;    /* of a call back */
     struct sender sender;
     bool pinged; /* an answer is due */
     size_t held; /* bytes of a body that is not whole yet */
@@ -359,10 +359,10 @@ static void ask_for_call(struct endpoint *endpoint, const struct peer_links *pee
 /* Only the sender can replace a connection without loss, so it is asked to. */
 static bool check_tls(struct stream *stream)
 {
-    unsigned version = endpoint_tls_version(stream->endpoint);
-    if (stream->tls_version == version)
+    unsigned version = endpoint_tls_generation(stream->endpoint);
+    if (stream->tls_generation == version)
         return true;
-    stream->tls_version = version;
+    stream->tls_generation = version;
     answer(stream, &(unsigned char){ ANSWER_RENEW }, 1);
     return tls_is_accepted(stream->endpoint->config.tls, stream->bev);
 }
@@ -394,7 +394,7 @@ static void adopt_connection(const struct peer_call *call, struct bufferevent *b
     struct stream *stream = add_stream(endpoint, call->peers, &sender);
     uint32_t ms = endpoint->config.response_timeout_ms; /* the sender pings more often */
     stream->bev = bev;
-    stream->tls_version = call->tls_version;
+    stream->tls_generation = call->tls_generation;
     bufferevent_setcb(bev, on_called_read, NULL, on_called_event, stream);
     bufferevent_set_timeouts(bev, &(struct timeval){ ms / 1000, ms % 1000 * 1000 }, NULL);
     on_called_read(bev, stream); /* what has arrived with the response */
@@ -604,7 +604,7 @@ static void call_peer(struct peer_table *peers, struct peer_links *peer, enum la
         return;
     peer->address.call_tickets[lane] = 0;
     *call = (struct peer_call){ .link = &peer->links[lane], .peers = peers, .ticket = ticket };
-    call->tls_version = endpoint_tls_version(call->link->endpoint);
+    call->tls_generation = endpoint_tls_generation(call->link->endpoint);
     call->greeting = link_greet(call->link, 0, ticket, on_response, call);
 }
 

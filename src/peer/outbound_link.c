@@ -609,7 +609,7 @@ struct http_client *link_greet(struct link *link, unsigned key, uint64_t ticket,
 /* A dial may take seconds to fail, so a peer that had to call back before is asked at once. */
 static void connect_link(struct link *link)
 {
-    link->tls_version = endpoint_tls_version(link->endpoint);
+    link->tls_generation = endpoint_tls_generation(link->endpoint);
     link->full_segments = wants_full_segments(link);
     link->state = LINK_CONNECTING;
     link->greeting = link_greet(link, link->key, 0, on_response, link);
@@ -634,7 +634,7 @@ void link_adopt(struct link *link, struct http_request *request, uint64_t proces
     if (link->tunnel == NULL)
         return;
     link->bev = http_tunnel_connection(link->tunnel);
-    link->tls_version = endpoint_tls_version(link->endpoint);
+    link->tls_generation = endpoint_tls_generation(link->endpoint);
     link->process = process;
     link->one_way = true;
     link->full_segments = false;
@@ -669,7 +669,7 @@ static bool must_renew(struct link *link)
 {
     if (link->state != LINK_OPEN)
         return false;
-    if (link->tls_version != endpoint_tls_version(link->endpoint))
+    if (link->tls_generation != endpoint_tls_generation(link->endpoint))
         return true;
     if (link->tunnel != NULL)
         return link->outdated || !link->one_way;

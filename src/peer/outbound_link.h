@@ -48,11 +48,11 @@ struct link {
     struct event *timer;          /* the state's deadline; OPEN: the next ping */
     uint32_t pings;               /* sent since the peer last answered */
     uint32_t backoff_ms;          /* of the next failure */
-    unsigned tls_version; /* of the certificates or keys that the connection was made with */
-    unsigned key;         /* the index of the cluster key */
-    uint32_t ticks;       /* of the timer since it was opened; each probe tries the next key */
-    bool full_segments;   /* of the connection (path_check.h) */
-    bool padded;          /* the peer has not confirmed the last padding yet */
+    unsigned tls_generation; /* of the certificates or keys that the connection was made with */
+    unsigned key;            /* the index of the cluster key */
+    uint32_t ticks;          /* of the timer since it was opened; each probe tries the next key */
+    bool full_segments;      /* of the connection (path_check.h) */
+    bool padded;             /* the peer has not confirmed the last padding yet */
     struct frame_queue queue;
     struct event *linger; /* pending: the queue waits for more */
     uint32_t linger_ms;   /* 0: it never does */

@@ -15,7 +15,7 @@ struct peer_call {
     struct link *link;            /* this node's own, on the same lane */
     const struct peer_table *peers;
     uint64_t ticket;
-    unsigned key, tls_version;
+    unsigned key, tls_generation;
 };
 
 struct peer_links {

@@ -20,9 +20,10 @@
 #include <string.h>
 
 enum { KEYS_MAX = 2, SECRET_SIZE = 32, NAME_SIZE = 8, FILE_MAX = 4096 };
+enum { ENCODED_SIZE = 43 }; /* SECRET_SIZE bytes take 43 characters in unpadded base64. */
 
 /* In the key file, each key is a line that begins with this prefix. */
-static const char MARK[] = "hfk1_";
+static const char KEY_PREFIX[] = "hfk1_";
 
 struct cluster_key {
     unsigned char secret[SECRET_SIZE], name[NAME_SIZE];
@@ -66,10 +67,11 @@ static bool read_key(const char *line, size_t size, struct cluster_key *out)
 {
     static const char label[] = "holdfast cluster key";
     unsigned char digest[EVP_MAX_MD_SIZE], text[sizeof label + SECRET_SIZE];
-    size_t decoded, mark = sizeof MARK - 1;
+    size_t decoded, prefix_size = sizeof KEY_PREFIX - 1;
     unsigned char secret[BASE64_DECODED_MAX(64)];
-    if (size != mark + 43 || memcmp(line, MARK, mark) != 0 ||
-        !base64_decode(BASE64_URL, slice_of(line + mark, size - mark), secret, &decoded) ||
+    if (size != prefix_size + ENCODED_SIZE || memcmp(line, KEY_PREFIX, prefix_size) != 0 ||
+        !base64_decode(BASE64_URL, slice_of(line + prefix_size, size - prefix_size), secret,
+                       &decoded) ||
         decoded != SECRET_SIZE)
         return false;
     memcpy(out->secret, secret, SECRET_SIZE);
@@ -92,8 +94,11 @@ static bool read_keys(const char *path, struct cluster_keys *out, char *why)
     out->n = 0;
     for (const char *at = text; *at != '\0' && good;) {
         size_t size = strcspn(at, "\r\n");
-        if (size > 0 && at[0] != '#')
-            good = out->n < KEYS_MAX && read_key(at, size, &out->at[out->n++]);
+        if (size > 0 && at[0] != '#') {
+            good = out->n < KEYS_MAX && read_key(at, size, &out->at[out->n]);
+            if (good)
+                out->n++;
+        }
         at += size + strspn(at + size, "\r\n");
     }
     OPENSSL_cleanse(text, sizeof text);
@@ -102,7 +107,7 @@ static bool read_keys(const char *path, struct cluster_keys *out, char *why)
     return reject(why,
                   "%.300s is not a cluster key file: expected one or two lines that begin with "
                   "%s; make a new one: holdfast keygen FILE",
-                  path, MARK);
+                  path, KEY_PREFIX);
 }
 
 /* ---- the handshake */
@@ -166,7 +171,9 @@ static int on_use_session(SSL *connection, const EVP_MD *digest, const unsigned 
     *out = NULL;
     *name = key->name;
     *size = NAME_SIZE;
-    return (digest != NULL && !EVP_MD_is_a(digest, "SHA256")) || make_session(connection, key, out);
+    if (digest != NULL && !EVP_MD_is_a(digest, "SHA256"))
+        return 1;
+    return make_session(connection, key, out);
 }
 
 SSL_CTX *cluster_key_context(const struct tls_files *files, bool server, char *why)
@@ -199,7 +206,7 @@ SSL_CTX *cluster_key_context(const struct tls_files *files, bool server, char *w
     return context;
 }
 
-bool cluster_key_context_is(const SSL_CTX *context)
+bool cluster_key_is_in_context(const SSL_CTX *context)
 {
     pthread_once(&once, make_indexes);
     return keys_of(context) != NULL;

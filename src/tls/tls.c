@@ -27,11 +27,11 @@ static void stat_files(const struct tls *tls, struct stamps *out)
     for (int i = 0; i < FILES; i++) {
         if (!path_is_set(paths[i]) || file_user_stat(paths[i], &status) != 0)
             continue;
-        out->at[i][0] = (uint64_t)status.st_ino;
-        out->at[i][1] = (uint64_t)status.st_size;
-        out->at[i][2] = (uint64_t)status.st_mtim.tv_sec;
-        out->at[i][3] = (uint64_t)status.st_mtim.tv_nsec;
-        out->at[i][4] = (uint64_t)status.st_mode;
+        out->at[i].inode = (uint64_t)status.st_ino;
+        out->at[i].size = (uint64_t)status.st_size;
+        out->at[i].modified_s = (uint64_t)status.st_mtim.tv_sec;
+        out->at[i].modified_ns = (uint64_t)status.st_mtim.tv_nsec;
+        out->at[i].mode = (uint64_t)status.st_mode;
     }
 }
 
@@ -57,7 +57,7 @@ static bool read_files(struct tls *tls, char *why)
     tls->client = client;
     pthread_mutex_unlock(&tls->lock);
     atomic_store(&tls->expires, certificates_expire(server));
-    atomic_fetch_add(&tls->version, 1);
+    atomic_fetch_add(&tls->generation, 1);
     /* Each open connection has its own reference to its context, so this only drops ours. */
     SSL_CTX_free(old_server);
     SSL_CTX_free(old_client);
@@ -142,7 +142,7 @@ bool tls_is_optional(const struct tls *tls)
     return tls != NULL && tls->files.optional;
 }
 
-unsigned tls_version(const struct tls *tls)
+unsigned tls_generation(const struct tls *tls)
 {
-    return atomic_load(&tls->version);
+    return atomic_load(&tls->generation);
 }

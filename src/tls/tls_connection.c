@@ -80,10 +80,12 @@ struct bufferevent *tls_connect(struct tls *tls, struct event_base *base, const 
 {
     SSL *ssl = new_connection(tls, false);
     cluster_key_choose(ssl, key);
-    int set = host == NULL  ? 1
-              : is_ip(host) ? X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), host)
-                            : SSL_set1_host(ssl, host) && SSL_set_tlsext_host_name(ssl, host);
-    require_memory(set == 1);
+    if (host != NULL && is_ip(host)) {
+        require_memory(X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), host) == 1);
+    } else if (host != NULL) {
+        require_memory(SSL_set1_host(ssl, host) == 1);
+        require_memory(SSL_set_tlsext_host_name(ssl, host) == 1);
+    }
     return new_bufferevent(base, ssl, options, BUFFEREVENT_SSL_CONNECTING);
 }
 
@@ -114,23 +116,25 @@ static SSL_CTX *take_context(struct tls *tls, bool server)
 unsigned tls_keys(struct tls *tls)
 {
     SSL_CTX *context = take_context(tls, true);
-    unsigned n = cluster_key_context_is(context) ? cluster_key_count(context) : 1;
+    unsigned n = cluster_key_is_in_context(context) ? cluster_key_count(context) : 1;
     SSL_CTX_free(context);
     return n;
 }
 
 static bool matches_host(X509 *certificate, const char *host)
 {
-    return certificate != NULL &&
-           (is_ip(host) ? X509_check_ip_asc(certificate, host, 0)
-                        : X509_check_host(certificate, host, 0, 0, NULL)) == 1;
+    if (certificate == NULL)
+        return false;
+    if (is_ip(host))
+        return X509_check_ip_asc(certificate, host, 0) == 1;
+    return X509_check_host(certificate, host, 0, 0, NULL) == 1;
 }
 
 bool tls_own_matches_host(struct tls *tls, const char *host)
 {
     SSL_CTX *context = take_context(tls, true);
     bool good =
-        cluster_key_context_is(context) || matches_host(SSL_CTX_get0_certificate(context), host);
+        cluster_key_is_in_context(context) || matches_host(SSL_CTX_get0_certificate(context), host);
     SSL_CTX_free(context);
     return good;
 }
@@ -218,7 +222,7 @@ bool tls_explain_error(struct bufferevent *bev, unsigned long error, char *out, 
         reason = "the other side does not use TLS";
     /* When the cluster keys differ, OpenSSL falls back to certificates and reports an error about
      * those.  Report the real cause instead. */
-    if (reason != NULL && !plain_http && cluster_key_context_is(SSL_get_SSL_CTX(ssl)))
+    if (reason != NULL && !plain_http && cluster_key_is_in_context(SSL_get_SSL_CTX(ssl)))
         reason = "the other side does not have the same cluster key";
     if (reason != NULL)
         snprintf(out, size, "%s", reason);
@@ -227,11 +231,15 @@ bool tls_explain_error(struct bufferevent *bev, unsigned long error, char *out, 
 
 bool tls_why_failed(struct bufferevent *bev, char *out, size_t size)
 {
-    unsigned long error = 0, next;
+    unsigned long error = 0;
     /* libevent returns the errors newest first, and we want the oldest.  Skip the values without a
      * library code: they are results of SSL_get_error, not OpenSSL error codes. */
-    while ((next = bufferevent_get_openssl_error(bev)) != 0)
-        error = ERR_GET_LIB(next) != 0 ? next : error;
+    unsigned long next = bufferevent_get_openssl_error(bev);
+    while (next != 0) {
+        if (ERR_GET_LIB(next) != 0)
+            error = next;
+        next = bufferevent_get_openssl_error(bev);
+    }
     return tls_explain_error(bev, error, out, size);
 }
 
@@ -253,7 +261,7 @@ static long limit_socket_reads(BIO *socket, int operation, const char *data, siz
         BIO_set_retry_read(socket);
         return -1;
     }
-    --*reads_left;
+    *reads_left -= 1;
     return result;
 }
 

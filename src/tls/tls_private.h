@@ -36,7 +36,7 @@ bool certificates_accept(SSL_CTX *context, SSL *connection);
 SSL_CTX *cluster_key_context(const struct tls_files *files, bool server, char *why);
 /* Returns true if the context authenticates with cluster keys, and false if it uses
  * certificates. */
-bool cluster_key_context_is(const SSL_CTX *context);
+bool cluster_key_is_in_context(const SSL_CTX *context);
 unsigned cluster_key_count(const SSL_CTX *context);
 /* Selects which cluster key a client connection offers.  `slot` is taken modulo the number of
  * keys. */

@@ -14,7 +14,9 @@ enum { FILES = 5 };
 /* The metadata of the configured files.  A difference between two of these structs means that a
  * file has changed. */
 struct stamps {
-    uint64_t at[FILES][5];
+    struct file_stamp {
+        uint64_t inode, size, modified_s, modified_ns, mode;
+    } at[FILES];
 };
 
 struct tls {
@@ -23,7 +25,7 @@ struct tls {
     pthread_mutex_t lock;
     SSL_CTX *server, *client;
     _Atomic int64_t expires;
-    atomic_uint version;
+    atomic_uint generation;
     /* `loaded` describes the files at the last attempt to load them, and `seen` at the last call of
      * tls_reload.  Only tls_reload uses these fields. */
     struct stamps loaded, seen;

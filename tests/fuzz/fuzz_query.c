@@ -153,7 +153,7 @@ static void check_target(struct http_request *request)
             const struct query_parameter *parameter = &request->query.parameters[i];
             FUZZ_MUST(parameter->name[0] != '\0');
             FUZZ_MUST(query_find(&request->query, parameter->name) == parameter ||
-                      strcmp(parameter->name, QUERY_LIST) == 0);
+                      strcmp(parameter->name, QUERY_REPEATABLE) == 0);
         }
         check_parameters(request);
     }

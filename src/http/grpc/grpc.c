@@ -20,14 +20,18 @@
 /* Each message begins with one byte that says whether it is compressed, and four bytes of
  * big-endian length. */
 enum { PREFIX_SIZE = 5 };
+enum { SHORT_RESPONSE_MAX = STREAM_COST / 4 };
 
 /* ---- the response */
 
 static char *encode_message(const char *text)
 {
-    char *out = memory_new(3 * strlen(text) + 1), *at = out;
-    for (const unsigned char *c = (const unsigned char *)text; *c != 0; c++)
-        at += sprintf(at, *c < ' ' || *c > '~' || *c == '%' ? "%%%02X" : "%c", *c);
+    char *out = memory_new(strlen(text) * strlen("%XX") + 1);
+    char *at = out;
+    for (const unsigned char *c = (const unsigned char *)text; *c != 0; c++) {
+        bool needs_escape = *c < ' ' || *c > '~' || *c == '%';
+        at += sprintf(at, needs_escape ? "%%%02X" : "%c", *c);
+    }
     return out;
 }
 
@@ -41,10 +45,13 @@ static void submit_status(struct h2_stream *stream)
     const nghttp2_nv headers[] = { CONSTANT_HEADER(":status", "200"),
                                    CONSTANT_HEADER("content-type", "application/grpc"),
                                    HEADER("grpc-status", code), HEADER("grpc-message", message) };
+    const nghttp2_nv *trailers = &headers[2];
+    size_t n_trailers = message[0] != '\0' ? 2 : 1;
     if (stream->responding)
-        nghttp2_submit_trailer(stream->h2->session, stream->id, headers + 2, *message ? 2 : 1);
+        nghttp2_submit_trailer(stream->h2->session, stream->id, trailers, n_trailers);
     else
-        nghttp2_submit_response(stream->h2->session, stream->id, headers, 4, NULL);
+        nghttp2_submit_response(stream->h2->session, stream->id, headers,
+                                sizeof headers / sizeof *headers, NULL);
 }
 
 static ssize_t read_output(nghttp2_session *session, int32_t id, uint8_t *out, size_t size,
@@ -81,7 +88,8 @@ bool grpc_fits(struct h2_stream *stream, size_t size)
 {
     /* A short first response always fits, because STREAM_COST has already reserved its memory.  So
      * a write that was applied can report its success even at the memory limit. */
-    return stream->ended || stream->closed || (!stream->responding && size <= STREAM_COST / 4) ||
+    bool is_short_first_response = !stream->responding && size <= SHORT_RESPONSE_MAX;
+    return stream->ended || stream->closed || is_short_first_response ||
            h2_stream_fits(stream, size);
 }
 
@@ -109,8 +117,8 @@ unsigned char *grpc_send(struct h2_stream *stream, size_t size)
 bool grpc_send_piece(struct h2_stream *stream, uint64_t message_size, struct blob *piece)
 {
     unsigned char prefix[PREFIX_SIZE];
-    bool begins = stream->unsent == 0;
-    uint64_t unsent = begins ? message_size : stream->unsent;
+    bool begins = stream->message_left == 0;
+    uint64_t unsent = begins ? message_size : stream->message_left;
     bool valid = piece->size <= unsent && message_size <= GRPC_MESSAGE_MAX;
     if (!valid || stream->ended || stream->closed) {
         blob_unref(piece);
@@ -120,7 +128,7 @@ bool grpc_send_piece(struct h2_stream *stream, uint64_t message_size, struct blo
     write_prefix(prefix, message_size);
     if (begins)
         require_memory(evbuffer_add(stream->output, prefix, PREFIX_SIZE) == 0);
-    stream->unsent = unsent - piece->size;
+    stream->message_left = unsent - piece->size;
     http_add_blob(stream->output, piece);
     h2_stream_count_output(stream);
     return true;
@@ -145,7 +153,8 @@ static void end(struct h2_stream *stream, enum grpc_code code, const char *messa
  * call, it is notified as if the client had disconnected. */
 static void refuse_call(struct h2_stream *stream, enum grpc_code code, const char *message)
 {
-    h2_server_of(stream)->stats.rejected_requests += !stream->ended;
+    if (!stream->ended)
+        h2_server_of(stream)->stats.rejected_requests++;
     end(stream, code, message);
     h2_stream_set_pending(stream);
 }
@@ -169,7 +178,9 @@ static void refuse_memory_limit(struct h2_stream *stream)
 
 static void add_input(struct h2_stream *stream, struct slice bytes)
 {
-    size_t waiting = evbuffer_get_length(stream->input) - stream->taken;
+    size_t waiting = evbuffer_get_length(stream->input) - stream->delivered;
+    /* Bound the input that a handler has not read yet.  The limit leaves room for one message of
+     * the largest size, and for the next one that is arriving behind it. */
     if (waiting > 2 * h2_server_of(stream)->config.grpc_message_max)
         refuse_memory_limit(stream);
     else
@@ -201,12 +212,12 @@ static bool peek(struct h2_stream *stream, struct slice *message)
 bool grpc_receive(struct h2_stream *stream, struct slice *message)
 {
     stream->request->body = slice_of(NULL, 0);
-    evbuffer_drain(stream->input, stream->taken);
-    stream->taken = 0;
+    evbuffer_drain(stream->input, stream->delivered);
+    stream->delivered = 0;
     h2_stream_recount(stream);
     if (!peek(stream, message))
         return false;
-    stream->taken = PREFIX_SIZE + message->size;
+    stream->delivered = PREFIX_SIZE + message->size;
     stream->input_ms = h2_server_of(stream)->now_ms;
     return true;
 }

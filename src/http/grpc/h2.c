@@ -18,7 +18,7 @@
 #include <sys/param.h>
 
 enum {
-    WINDOW = 2 * 1024 * 1024,
+    RECEIVE_WINDOW = 2 * 1024 * 1024,
     INPUT_SLICE = 16 * 1024,
     /* We take about this many bytes from nghttp2 for one write.  The rest stays in nghttp2, which
      * interleaves the streams fairly. */
@@ -116,26 +116,28 @@ static int on_stream_closed(nghttp2_session *session, int32_t id, uint32_t error
 
 static void dispatch_pending(struct h2 *h2)
 {
-    struct h2_stream *stream;
-    h2->connection->in_use = true;
-    while ((stream = TAILQ_FIRST(&h2->pending)) != NULL) {
+    h2->connection->is_dispatching = true;
+    while (!TAILQ_EMPTY(&h2->pending)) {
+        struct h2_stream *stream = TAILQ_FIRST(&h2->pending);
         TAILQ_REMOVE(&h2->pending, stream, pending_link);
         stream->is_pending = false;
         h2_stream_dispatch(stream);
     }
-    h2->connection->in_use = false;
+    h2->connection->is_dispatching = false;
 }
 
 /* Moves frames from nghttp2 to `out`, until `out` holds OUTPUT_MAX bytes.  Returns true if nghttp2
  * may have more frames. */
 static bool fill_output(struct h2 *h2, struct evbuffer *out)
 {
-    const uint8_t *bytes;
-    ssize_t size = 0;
-    while (evbuffer_get_length(out) < OUTPUT_MAX &&
-           (size = nghttp2_session_mem_send(h2->session, &bytes)) != 0)
-        require_memory(size >= 0 && evbuffer_add(out, bytes, (size_t)size) == 0);
-    return size > 0;
+    while (evbuffer_get_length(out) < OUTPUT_MAX) {
+        const uint8_t *bytes;
+        ssize_t size = nghttp2_session_mem_send(h2->session, &bytes);
+        if (size == 0)
+            return false;
+        require_memory(size > 0 && evbuffer_add(out, bytes, (size_t)size) == 0);
+    }
+    return true;
 }
 
 /* If the socket does not take all output, this function returns.  on_written calls it again when
@@ -229,7 +231,8 @@ static void on_close(void *arg)
         if (stream->request != NULL)
             stream->request->connection = NULL;
     }
-    while ((stream = TAILQ_FIRST(&h2->streams)) != NULL) {
+    while (!TAILQ_EMPTY(&h2->streams)) {
+        stream = TAILQ_FIRST(&h2->streams);
         TAILQ_REMOVE(&h2->streams, stream, link);
         h2_stream_dispatch(stream);
     }
@@ -258,7 +261,8 @@ void h2_tick(struct connection *connection)
     connection->since_ms = h2->last_active_ms;
     TAILQ_FOREACH (stream, &h2->streams, link) {
         uint64_t since_ms = h2_stream_tick(stream);
-        may_pause |= stream->may_pause && !stream->ended;
+        if (stream->may_pause && !stream->ended)
+            may_pause = true;
         if (since_ms < connection->since_ms)
             connection->since_ms = since_ms;
     }
@@ -266,7 +270,7 @@ void h2_tick(struct connection *connection)
         server->now_ms - h2->written_ms > server->config.write_timeout_ms) {
         server->stats.timeouts++;
         connection_abort(connection);
-    } else if (connection->gives_way ||
+    } else if (connection->closes_for_others ||
                server->now_ms - h2->last_active_ms > server->config.idle_timeout_ms) {
         h2_stop(connection);
     }
@@ -278,7 +282,7 @@ static void open_session(struct h2 *h2)
 {
     const nghttp2_settings_entry settings[] = {
         { NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, GRPC_STREAMS_MAX },
-        { NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, WINDOW },
+        { NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, RECEIVE_WINDOW },
         { NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1 },
     };
     nghttp2_session_callbacks *callbacks;
@@ -299,7 +303,7 @@ static void open_session(struct h2 *h2)
     require_memory(nghttp2_session_server_new2(&h2->session, callbacks, h2, option) == 0 &&
                    nghttp2_submit_settings(h2->session, 0, settings,
                                            sizeof settings / sizeof *settings) == 0 &&
-                   nghttp2_session_set_local_window_size(h2->session, 0, 0, WINDOW) == 0);
+                   nghttp2_session_set_local_window_size(h2->session, 0, 0, RECEIVE_WINDOW) == 0);
     nghttp2_session_callbacks_del(callbacks);
     nghttp2_option_del(option);
 }
@@ -311,7 +315,8 @@ bool h2_start_if_preface(struct connection *connection, struct slice head)
     if (!is_first || server->config.grpc_too_large == NULL ||
         !slice_equal(head, slice_text("PRI * HTTP/2.0\r\n\r\n")))
         return false;
-    struct h2 *h2 = connection->h2 = memory_new(sizeof *h2);
+    struct h2 *h2 = memory_new(sizeof *h2);
+    connection->h2 = h2;
     h2->connection = connection;
     h2->last_active_ms = server->now_ms;
     TAILQ_INIT(&h2->streams);

@@ -44,13 +44,15 @@ void h2_http_send_head(struct h2_stream *stream, const struct response *response
     const nghttp2_data_provider body = { .source.ptr = stream, .read_callback = read_output };
     char digits[TEXT_NUMBER_MAX];
     const char *status = text_number((uint64_t)response->status, digits).data;
-    nghttp2_nv headers[2 + sizeof response->headers / sizeof *response->headers] = {
+    enum { OWN_HEADERS = 2 };
+    nghttp2_nv headers[OWN_HEADERS + sizeof response->headers / sizeof *response->headers] = {
         HEADER(":status", status), HEADER("date", h2_server_of(stream)->date)
     };
     for (size_t i = 0; i < response->n_headers; i++)
-        headers[2 + i] = (nghttp2_nv)HEADER(response->headers[i].name, response->headers[i].value);
-    nghttp2_submit_response(stream->h2->session, stream->id, headers, 2 + response->n_headers,
-                            &body);
+        headers[OWN_HEADERS + i] =
+            (nghttp2_nv)HEADER(response->headers[i].name, response->headers[i].value);
+    nghttp2_submit_response(stream->h2->session, stream->id, headers,
+                            OWN_HEADERS + response->n_headers, &body);
     stream->responding = true;
     h2_wake(stream->h2);
 }
@@ -76,7 +78,7 @@ void h2_http_end(struct h2_stream *stream, bool complete)
     stream->ended = true;
     stream->aborted = !complete;
     evbuffer_drain(stream->input, evbuffer_get_length(stream->input));
-    stream->taken = 0;
+    stream->delivered = 0;
     h2_stream_recount(stream);
     resume_output(stream);
 }
@@ -130,7 +132,8 @@ static void refuse_memory_limit(struct h2_stream *stream)
         return;
     refusal_overloaded(&refusal, h2_server_of(stream));
     stream->is_over_limit = true;
-    if (++stream->h2->refusals <= REFUSALS_MAX &&
+    stream->h2->refusals++;
+    if (stream->h2->refusals <= REFUSALS_MAX &&
         !refuse_wants_silence(&refusal, slice_text(header(stream, "accept")))) {
         refuse_request(stream, &refusal);
     } else {
@@ -169,7 +172,7 @@ static void write_as_http1(FILE *out, const struct h2_stream *stream)
 static bool check_head(struct h2_stream *stream, struct refusal *refusal)
 {
     const struct http_config *config = &h2_server_of(stream)->config;
-    const nghttp2_nv go_on = HEADER(":status", "100");
+    const nghttp2_nv status_continue = HEADER(":status", "100");
     struct head head;
     char *text = NULL;
     size_t size = 0;
@@ -189,7 +192,7 @@ static bool check_head(struct h2_stream *stream, struct refusal *refusal)
     stream->method = head.method;
     stream->content_length = head.chunked ? UINT64_MAX : head.content_length;
     if (!stream->input_ended && *header(stream, "expect") != '\0')
-        nghttp2_submit_headers(stream->h2->session, 0, stream->id, NULL, &go_on, 1, NULL);
+        nghttp2_submit_headers(stream->h2->session, 0, stream->id, NULL, &status_continue, 1, NULL);
     return true;
 }
 
@@ -198,9 +201,10 @@ static bool check_body(const struct h2_stream *stream, struct refusal *refusal)
     if (stream->body_too_large)
         return refusal_set(refusal, 413, "too_large", "the body is limited to %zu bytes",
                            h2_server_of(stream)->config.body_max);
-    return !stream->input_ended || stream->content_length == UINT64_MAX ||
-           stream->content_length == evbuffer_get_length(stream->input) ||
-           refusal_bad(refusal, "the size of the body differs from Content-Length");
+    bool can_compare = stream->input_ended && stream->content_length != UINT64_MAX;
+    if (can_compare && stream->content_length != evbuffer_get_length(stream->input))
+        return refusal_bad(refusal, "the size of the body differs from Content-Length");
+    return true;
 }
 
 static void start_request(struct h2_stream *stream)
@@ -212,8 +216,8 @@ static void start_request(struct h2_stream *stream)
     }
     if (!stream->input_ended)
         return;
-    stream->taken = evbuffer_get_length(stream->input);
-    struct slice body = slice_of(evbuffer_pullup(stream->input, -1), stream->taken);
+    stream->delivered = evbuffer_get_length(stream->input);
+    struct slice body = slice_of(evbuffer_pullup(stream->input, -1), stream->delivered);
     require_memory(body.size == 0 || body.data != NULL);
     stream->request =
         request_new(stream->h2->connection, stream->method, header(stream, ":path"), &refusal);

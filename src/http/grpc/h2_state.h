@@ -78,11 +78,12 @@ struct h2_stream {
     int header_status;
     struct evbuffer *input, *output;
     /* The number of bytes at the front of `input` that the handler has already received. */
-    size_t taken;
+    size_t delivered;
     /* The largest length of `input` and of `output` since that buffer was last empty. */
     size_t input_peak, output_peak;
-    uint64_t unsent; /* The bytes still missing from the message that grpc_send_piece is sending. */
-    size_t counted;  /* The bytes that this stream contributes to h2->bytes. */
+    uint64_t message_left; /* The bytes still missing from the message that grpc_send_piece is
+                              sending. */
+    size_t counted;        /* The bytes that this stream contributes to h2->bytes. */
     /* `input_ms` is the time at which the next unread message began to arrive.  `output_ms` is the
      * time at which the output last made progress.  The timeouts count from these times. */
     uint64_t input_ms, output_ms;

@@ -20,8 +20,9 @@
 enum {
     /* The streams of one connection may use this many bytes without counting against the memory
      * limit, so that small calls always get through. */
-    UNCOUNTED = 2 * SMALL_BODY_MAX,
-    BEHIND = 128 * 1024,
+    UNCOUNTED_BYTES = 2 * SMALL_BODY_MAX,
+    /* A sender must pause above this much queued output, and may continue below half of it. */
+    OUTPUT_QUEUED_MAX = 128 * 1024,
 };
 
 void h2_wake(struct h2 *h2)
@@ -48,7 +49,8 @@ static void count_as(struct h2_stream *stream, size_t bytes)
         return;
     h2->bytes += bytes - stream->counted;
     stream->counted = bytes;
-    connection_set_buffered(h2->connection, h2->bytes > UNCOUNTED ? h2->bytes - UNCOUNTED : 0);
+    connection_set_buffered(h2->connection,
+                            h2->bytes > UNCOUNTED_BYTES ? h2->bytes - UNCOUNTED_BYTES : 0);
 }
 
 /* Estimates the memory that `buffer` holds, and updates *peak.  A message is a single allocation,
@@ -57,7 +59,9 @@ static void count_as(struct h2_stream *stream, size_t bytes)
 static size_t buffered_in(struct evbuffer *buffer, size_t *peak)
 {
     size_t length = evbuffer_get_length(buffer);
-    return *peak = length == 0 || length > *peak ? length : *peak;
+    if (length == 0 || length > *peak)
+        *peak = length;
+    return *peak;
 }
 
 void h2_stream_recount(struct h2_stream *stream)
@@ -69,7 +73,8 @@ void h2_stream_recount(struct h2_stream *stream)
 
 bool h2_stream_fits(struct h2_stream *stream, size_t more)
 {
-    return stream->h2->bytes + more <= UNCOUNTED || evict_for_bytes(stream->h2->connection, more);
+    return stream->h2->bytes + more <= UNCOUNTED_BYTES ||
+           evict_for_bytes(stream->h2->connection, more);
 }
 
 struct h2_stream *h2_stream_new(struct h2 *h2, int32_t id)
@@ -92,7 +97,8 @@ void h2_stream_free(struct h2_stream *stream)
         TAILQ_REMOVE(&stream->h2->pending, stream, pending_link);
     if (stream->h2 != NULL) {
         TAILQ_REMOVE(&stream->h2->streams, stream, link);
-        stream->h2->refusals -= stream->is_over_limit;
+        if (stream->is_over_limit)
+            stream->h2->refusals--;
     }
     evbuffer_free(stream->input);
     evbuffer_free(stream->output);
@@ -105,7 +111,7 @@ void h2_stream_free(struct h2_stream *stream)
 
 void h2_stream_add_header(struct h2_stream *stream, struct slice name, struct slice value)
 {
-    size_t size = stream->headers_size + name.size + value.size + 2;
+    size_t size = stream->headers_size + name.size + value.size + strlen(": ");
     /* The request's headers are already complete, so this is a trailer, which we ignore. */
     if (stream->protocol != NULL)
         return;
@@ -132,7 +138,7 @@ void h2_stream_add_header(struct h2_stream *stream, struct slice name, struct sl
 
 void h2_stream_add_input(struct h2_stream *stream, struct slice bytes)
 {
-    if (evbuffer_get_length(stream->input) == stream->taken)
+    if (evbuffer_get_length(stream->input) == stream->delivered)
         stream->input_ms = h2_server_of(stream)->now_ms;
     require_memory(evbuffer_add(stream->input, bytes.data, bytes.size) == 0);
     h2_stream_set_pending(stream);
@@ -140,7 +146,7 @@ void h2_stream_add_input(struct h2_stream *stream, struct slice bytes)
 
 void h2_stream_count_output(struct h2_stream *stream)
 {
-    stream->behind = stream->behind || evbuffer_get_length(stream->output) > BEHIND;
+    stream->behind = stream->behind || evbuffer_get_length(stream->output) > OUTPUT_QUEUED_MAX;
     h2_stream_recount(stream);
 }
 
@@ -149,7 +155,7 @@ int h2_stream_take_output(struct h2_stream *stream, uint8_t *out, size_t size)
     int n = evbuffer_remove(stream->output, out, size);
     stream->output_ms = h2_server_of(stream)->now_ms;
     h2_stream_recount(stream);
-    if (stream->behind && evbuffer_get_length(stream->output) <= BEHIND / 2) {
+    if (stream->behind && evbuffer_get_length(stream->output) <= OUTPUT_QUEUED_MAX / 2) {
         stream->behind = false;
         h2_stream_set_pending(stream);
     }
@@ -170,7 +176,7 @@ void h2_stream_call_handler(struct h2_stream *stream, struct http_request *reque
     server->handler(server->arg, request);
 }
 
-static void report_loss(struct h2_stream *stream)
+static void report_disconnect(struct h2_stream *stream)
 {
     struct http_server *server = stream->request->server;
     if (stream->close_reported)
@@ -190,7 +196,7 @@ void h2_stream_dispatch(struct h2_stream *stream)
         stream->protocol->refuse_memory_limit(stream);
     bool over = stream->closed || stream->ended;
     if (stream->request != NULL && over)
-        report_loss(stream);
+        report_disconnect(stream);
     else if (stream->request != NULL && stream->events.ready != NULL)
         stream->events.ready(stream->events.arg);
     else if (stream->request == NULL && stream->closed)
@@ -209,7 +215,7 @@ uint64_t h2_stream_tick(struct h2_stream *stream)
     struct http_server *server = h2_server_of(stream);
     bool sends = stream->ended || evbuffer_get_length(stream->output) > 0;
     bool receives = stream->protocol == NULL || (!stream->is_grpc && !stream->input_ended) ||
-                    evbuffer_get_length(stream->input) > stream->taken;
+                    evbuffer_get_length(stream->input) > stream->delivered;
     if (stream->closed)
         return server->now_ms;
     /* No transfer is in progress, so no timeout applies.  Clients may open a stream long before
@@ -217,12 +223,12 @@ uint64_t h2_stream_tick(struct h2_stream *stream)
     if (!sends && !receives)
         return stream->request != NULL ? server->now_ms : stream->input_ms;
     uint64_t since_ms = sends ? stream->output_ms : stream->input_ms;
+    uint32_t timeout_ms = sends ? server->config.write_timeout_ms : server->config.body_timeout_ms;
     if (sends && stream->may_pause && !stream->ended) {
         /* The handler reads no input while its output is blocked, so that time must not count
          * towards the body timeout. */
         stream->input_ms = server->now_ms;
-    } else if (server->now_ms - since_ms >
-               (sends ? server->config.write_timeout_ms : server->config.body_timeout_ms)) {
+    } else if (server->now_ms - since_ms > timeout_ms) {
         server->stats.timeouts++;
         nghttp2_submit_rst_stream(stream->h2->session, 0, stream->id, NGHTTP2_INTERNAL_ERROR);
         h2_wake(stream->h2);

@@ -22,7 +22,8 @@ static bool take_size_byte(struct chunk_scanner *scanner, unsigned char c, size_
     }
     if (digit < 0)
         return refusal_bad(refusal, "a chunk size must contain only hex digits");
-    if (++scanner->digits > SIZE_DIGITS_MAX)
+    scanner->digits++;
+    if (scanner->digits > SIZE_DIGITS_MAX)
         return refusal_bad(refusal, "the size of a chunk has more than 8 digits");
     scanner->left = scanner->left * 16 + (uint64_t)digit;
     if (scanner->total + scanner->left > body_max)
@@ -75,8 +76,10 @@ bool chunk_scan(struct chunk_scanner *scanner, const unsigned char *data, size_t
             at += step;
             if (scanner->left == 0)
                 scanner->state = CHUNK_DATA_CR;
-        } else if (!take_byte(scanner, data[at++], body_max, refusal)) {
-            return false;
+        } else {
+            if (!take_byte(scanner, data[at], body_max, refusal))
+                return false;
+            at++;
         }
     }
     *used = at;

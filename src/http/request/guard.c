@@ -67,8 +67,9 @@ static bool check_size(const unsigned char *data, size_t size, size_t headers_ma
     size_t line = line_end != NULL ? (size_t)(line_end - data) + 1 : size;
     if (line > REQUEST_LINE_MAX)
         return refuse_long_target(refusal);
-    return size - line <= headers_max ||
-           refusal_set(refusal, 431, "headers_too_large", "the headers are limited to %zu bytes",
+    if (size - line <= headers_max)
+        return true;
+    return refusal_set(refusal, 431, "headers_too_large", "the headers are limited to %zu bytes",
                        headers_max);
 }
 
@@ -189,7 +190,8 @@ static bool check_once(bool *seen, const char *name, struct refusal *refusal)
 {
     if (*seen)
         return refusal_set(refusal, 400, "bad_request", "%s is given twice", name);
-    return *seen = true;
+    *seen = true;
+    return true;
 }
 
 static bool check_content_length(struct slice value, struct head *head, struct refusal *refusal)
@@ -207,6 +209,18 @@ static bool check_transfer_encoding(struct slice value, struct head *head, struc
         return refusal_bad(refusal, "HTTP/1.0 does not support Transfer-Encoding");
     head->chunked = true;
     return true;
+}
+
+static bool check_expect(struct slice line, struct slice value, struct refusal *refusal)
+{
+    /* evhttp would take a tab before the value as a part of the value, and answer with its own HTML
+     * error page.  So we refuse such a tab here. */
+    size_t value_offset = (size_t)((const char *)value.data - (const char *)line.data);
+    bool has_leading_tab = memchr(line.data, '\t', value_offset) != NULL;
+    if (is_word(value, "100-continue") && !has_leading_tab)
+        return true;
+    return refusal_set(refusal, 417, "expectation_failed",
+                       "the only supported Expect value is 100-continue");
 }
 
 static bool check_host(struct slice value, struct refusal *refusal)
@@ -255,7 +269,7 @@ static bool check_header(struct slice line, struct seen *seen, struct head *head
     const unsigned char *at = value.data;
     if (!is_token(name))
         return refusal_bad(refusal, "a header name is invalid");
-    head->name_sizes |= UINT64_C(1) << name.size % 64;
+    head->name_sizes |= UINT64_C(1) << (name.size % 64);
     for (size_t i = 0; i < value.size; i++)
         if ((at[i] < ' ' && at[i] != '\t') || at[i] == 0x7f)
             return refusal_bad(refusal, "a header contains a control character");
@@ -269,14 +283,8 @@ static bool check_header(struct slice line, struct seen *seen, struct head *head
     if (is_word(name, "Transfer-Encoding"))
         return check_once(&seen->coding, "Transfer-Encoding", refusal) &&
                check_transfer_encoding(value, head, refusal);
-    /* A tab before the value is refused.  evhttp would take the tab as part of the value, and
-     * answer with its own HTML error. */
     if (is_word(name, "Expect"))
-        return check_once(&seen->expect, "Expect", refusal) &&
-               ((is_word(value, "100-continue") &&
-                 memchr(begin, '\t', (size_t)((const char *)value.data - begin)) == NULL) ||
-                refusal_set(refusal, 417, "expectation_failed",
-                            "the only supported Expect value is 100-continue"));
+        return check_once(&seen->expect, "Expect", refusal) && check_expect(line, value, refusal);
     if (is_word(name, "Connection"))
         note_connection(value, seen, head);
     return true;

@@ -19,7 +19,7 @@ struct sizes {
 
 static size_t entry_size(struct sizes sizes)
 {
-    return sizeof sizes + sizes.name + sizes.value + 2;
+    return sizeof sizes + (sizes.name + 1) + (sizes.value + 1);
 }
 
 static char *put_text(char *at, struct slice text)
@@ -35,9 +35,11 @@ void header_list_add(struct header_list *list, struct slice name, struct slice v
     size_t size = list->size + entry_size(sizes);
     if (list->data == NULL || size > (list->size | CAPACITY_MASK))
         list->data = memory_grow(list->data, size | CAPACITY_MASK, 1);
-    put_text(put_text(mempcpy(list->data + list->size, &sizes, sizeof sizes), name), value);
+    char *at = mempcpy(list->data + list->size, &sizes, sizeof sizes);
+    at = put_text(at, name);
+    put_text(at, value);
     list->size = size;
-    list->name_sizes |= UINT64_C(1) << name.size % 64;
+    list->name_sizes |= UINT64_C(1) << (name.size % 64);
 }
 
 static struct sizes read_entry(const struct header_list *list, size_t *at, struct http_header *out)

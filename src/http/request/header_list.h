@@ -17,7 +17,7 @@ void header_list_add(struct header_list *list, struct slice name, struct slice v
 /* Returns false if the list certainly has no header whose name has `name_size` bytes. */
 static inline bool header_list_may_have(const struct header_list *list, size_t name_size)
 {
-    return (list->name_sizes >> name_size % 64 & 1) != 0;
+    return (list->name_sizes & (UINT64_C(1) << (name_size % 64))) != 0;
 }
 /* Returns the value of the first header with this name, ignoring case, or NULL if there is none. */
 const char *header_list_find(const struct header_list *list, const char *name);

@@ -40,7 +40,8 @@ static bool count_input(struct connection *connection, size_t size, struct refus
 static bool count_body(struct connection *connection, size_t added, struct refusal *refusal)
 {
     uint64_t announced = connection->body_size + connection->body_left;
-    if (connection->body_size % SMALL_BODY_MAX + added >= SMALL_BODY_MAX)
+    bool passes_a_multiple = connection->body_size % SMALL_BODY_MAX + added >= SMALL_BODY_MAX;
+    if (passes_a_multiple)
         connection->body_grew_ms = connection->server->now_ms;
     connection->body_size += added;
     return connection->body_size <= SMALL_BODY_MAX ||
@@ -52,12 +53,14 @@ static bool scan_chunks(struct connection *connection, size_t added, struct refu
     struct evbuffer *input = bufferevent_get_input(connection->bev);
     struct evbuffer_ptr at;
     struct evbuffer_iovec part;
-    for (size_t used; added > 0 && connection->chunks.state != CHUNK_END; added -= used) {
+    while (added > 0 && connection->chunks.state != CHUNK_END) {
+        size_t used;
         evbuffer_ptr_set(input, &at, evbuffer_get_length(input) - added, EVBUFFER_PTR_SET);
         evbuffer_peek(input, -1, &at, &part, 1);
         if (!chunk_scan(&connection->chunks, part.iov_base, part.iov_len,
                         connection->server->config.body_max, &used, refusal))
             return false;
+        added -= used;
     }
     return true;
 }
@@ -76,7 +79,8 @@ static bool filter_body(struct connection *connection, size_t added, struct refu
     if (chunked)
         connection_let_evhttp_read(connection, connection->chunks.state != CHUNK_DATA_CR);
     connection->body_left -= MIN(added, connection->body_left);
-    if (chunked ? connection->chunks.state == CHUNK_END : connection->body_left == 0)
+    bool is_complete = chunked ? connection->chunks.state == CHUNK_END : connection->body_left == 0;
+    if (is_complete)
         connection_set_phase(connection, PHASE_HANDLING);
     return true;
 }

@@ -34,7 +34,8 @@ static const char *parse_one(struct slice text, struct query *query, unsigned ch
         return "a percent sign in the query must be followed by two hex digits";
     parameter->value = slice_of(*space, size);
     *space += size;
-    if (query_find(query, parameter->name) != NULL && strcmp(parameter->name, QUERY_LIST) != 0)
+    if (query_find(query, parameter->name) != NULL &&
+        strcmp(parameter->name, QUERY_REPEATABLE) != 0)
         return "a query parameter is given twice";
     query->n++;
     return NULL;

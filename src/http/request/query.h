@@ -7,7 +7,7 @@
 enum { QUERY_PARAMETERS_MAX = 32 };
 /* The only parameter that a query may repeat.  Health probes written for etcd send it several
  * times. */
-#define QUERY_LIST "exclude"
+#define QUERY_REPEATABLE "exclude"
 
 struct query_parameter {
     const char *name; /* The decoded name is a C string.  A name that contains %00 is refused. */

@@ -42,21 +42,23 @@ struct http_request *request_new(struct connection *connection, enum http_method
     /* Zero only the fields before the array of query parameters, which is large and mostly
      * unused. */
     const size_t zeroed = offsetof(struct http_request, query.parameters);
-    struct http_request *request =
-        memory_grow(NULL, 1, refusal != NULL ? sizeof *request + strlen(target) + 1 : zeroed);
+    bool is_decoded = refusal != NULL;
+    size_t size = is_decoded ? sizeof(struct http_request) + strlen(target) + 1 : zeroed;
+    struct http_request *request = memory_grow(NULL, 1, size);
     memset(request, 0, zeroed);
     request->server = connection->server;
     request->connection = connection;
     request->secure = connection->secure;
     request->method = method;
-    request->path = request->target = slice_text(target);
+    request->target = slice_text(target);
+    request->path = request->target;
     request->address_client = connection->address_client;
     /* Use the address that evhttp saved from accept().  getpeername() would fail once the client
      * has reset the connection. */
     char *address;
     evhttp_connection_get_peer(connection->evcon, &address, &(ev_uint16_t){ 0 });
     *stpncpy(request->peer, address, sizeof request->peer - 1) = '\0';
-    if (refusal != NULL)
+    if (is_decoded)
         decode_target(request, refusal);
     return request;
 }

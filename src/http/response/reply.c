@@ -60,13 +60,13 @@ static void set_head(struct http_request *request, const struct response *respon
         add_header(ev, response->headers[i].name, response->headers[i].value);
     /* A connection that is not yet trusted (`is_stranger`) gets only one response.  Otherwise
      * evhttp would parse its pipelined requests outside the time limit of stranger_queue.c. */
-    connection->head.close |=
-        connection->gives_way || connection->is_stranger || connection->server->stopping;
+    if (connection->is_stranger || connection->closes_for_others || connection->server->stopping)
+        connection->head.close = true;
     if (connection->head.close)
         add_header(ev, "Connection", "close");
     if (connection->head.close && connection->head.http10)
         decline_keep_alive(ev);
-    connection->unwritten = UINT64_MAX;
+    connection->write_progress = UINT64_MAX;
     connection_set_phase(connection, PHASE_WRITING);
 }
 
@@ -107,8 +107,8 @@ static void finish_if_written(struct bufferevent *bev, void *arg)
         connection_close_gracefully(connection);
         return;
     }
-    if (connection->unended != NULL)
-        evhttp_send_reply_end(connection->unended);
+    if (connection->request_to_end != NULL)
+        evhttp_send_reply_end(connection->request_to_end);
     else
         connection->evhttp.on_written(bev, connection->evcon);
     /* evhttp has freed the connection if the client sent "Connection: close". */
@@ -116,7 +116,7 @@ static void finish_if_written(struct bufferevent *bev, void *arg)
         input_filter_next(connection);
 }
 
-static void finish(struct http_request *request, struct evhttp_request *unended)
+static void finish(struct http_request *request, struct evhttp_request *request_to_end)
 {
     struct connection *connection = request->connection;
     /* While a connection closes, evhttp keeps the request.  Free the request's body now, since it
@@ -126,7 +126,7 @@ static void finish(struct http_request *request, struct evhttp_request *unended)
         evbuffer_drain(body, evbuffer_get_length(body));
     }
     connection->request = NULL;
-    connection->unended = unended;
+    connection->request_to_end = request_to_end;
     reply_drop(request);
     connection_take_over(connection, NULL, finish_if_written);
     finish_if_written(connection->bev, connection);

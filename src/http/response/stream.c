@@ -106,7 +106,8 @@ struct http_stream *http_reply_stream(struct http_request *request, const char *
     /* Shrink the request by cutting off its parsed query, which is no longer needed.  Thousands of
      * streams may stay open for a long time. */
     request = memory_grow(request, 1, offsetof(struct http_request, query));
-    connection->request = stream->request = request;
+    connection->request = request;
+    stream->request = request;
     stream->request_bytes = connection->buffered;
     connection->on_close = on_close;
     connection->on_close_arg = stream;
@@ -114,7 +115,8 @@ struct http_stream *http_reply_stream(struct http_request *request, const char *
     stream->unsent_max = connection->streaming ? LIVE_UNSENT_MAX : HTTP_STREAM_PART;
     /* HTTP/1.0 has no chunks, so only closing the connection can mark the end of a body of unknown
      * size. */
-    connection->head.close |= connection->streaming && connection->head.http10;
+    if (connection->streaming && connection->head.http10)
+        connection->head.close = true;
     bufferevent_setwatermark(connection->bev, EV_WRITE, stream->unsent_max, 0);
     reply_start(request, &response, on_written);
     return stream;
@@ -138,7 +140,8 @@ bool http_stream_fits(struct http_stream *stream, size_t size)
 bool http_stream_send(struct http_stream *stream, struct blob *bytes)
 {
     if (stream->h2 != NULL) {
-        stream->missing -= stream->missing > 0 ? bytes->size : 0;
+        if (stream->missing > 0)
+            stream->missing -= bytes->size;
         h2_http_send(stream->h2, bytes);
         stream->lagging = is_behind_on_h2(stream);
         return !stream->lagging;
@@ -175,7 +178,8 @@ void http_stream_end(struct http_stream *stream)
     struct connection *connection = stream->request->connection;
     bool chunked = connection->streaming && !connection->head.http10;
     connection->on_close = NULL;
-    connection->streaming = connection->may_pause = false;
+    connection->streaming = false;
+    connection->may_pause = false;
     if (stream->missing > 0) {
         connection_abort(connection);
         reply_drop(stream->request);
@@ -188,6 +192,7 @@ void http_stream_end(struct http_stream *stream)
 
 void http_stream_abort(struct http_stream *stream)
 {
+    /* http_stream_end closes the connection if any bytes of the body are missing. */
     stream->missing = 1;
     http_stream_end(stream);
 }
