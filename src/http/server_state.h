@@ -18,6 +18,7 @@
 
 #include "evhttp_internals.h"
 #include "listen.h"
+#include "request/chunked_body.h"
 #include "request/guard.h"
 #include "request/header_list.h"
 #include "request/query.h"

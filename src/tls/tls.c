@@ -6,7 +6,9 @@
  * with. */
 #include <holdfast/tls.h>
 
-#include "tls_private.h"
+#include "certificates.h"
+#include "cluster_key.h"
+#include "context.h"
 #include "tls_state.h"
 
 #include <holdfast/blob.h>

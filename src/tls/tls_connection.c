@@ -8,7 +8,8 @@
  * On accepted connections, libevent only writes.  If libevent also read, it would run an expensive
  * handshake whenever bytes arrive, and could report the end of the input before the last bytes.  So
  * the server calls tls_read instead, at a time of its choice. */
-#include "tls_private.h"
+#include "certificates.h"
+#include "cluster_key.h"
 #include "tls_state.h"
 
 #include <holdfast/limits.h>

@@ -1,5 +1,6 @@
 /* test_http_parser.c - the pure parsers of the HTTP server: percent-encoding, queries, heads and
  * chunks. */
+#include "src/http/request/chunked_body.h"
 #include "src/http/request/guard.h"
 #include <holdfast/percent.h>
 #include "src/http/request/header_list.h"

@@ -9,6 +9,7 @@
 #include "../request/request.h"
 #include "../server_state.h"
 #include "h2_state.h"
+#include "h2_stream.h"
 
 #include <holdfast/panic.h>
 #include <holdfast/text.h>

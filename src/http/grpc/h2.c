@@ -8,6 +8,7 @@
 
 #include "../connection.h"
 #include "h2_state.h"
+#include "h2_stream.h"
 
 #include <holdfast/budget.h>
 #include <holdfast/http.h>

@@ -9,6 +9,7 @@
 #include "../request/guard.h"
 #include "../request/header_list.h"
 #include "../request/request.h"
+#include "h2_stream.h"
 
 #include <holdfast/http.h>
 #include <holdfast/panic.h>

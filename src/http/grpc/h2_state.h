@@ -91,8 +91,8 @@ struct h2_stream {
     bool is_grpc;
     bool input_ended;
     bool responding; /* True once the response's headers have been given to nghttp2. */
-    bool behind;
-    bool may_pause; /* True if the stream is exempt from the write timeout until `ended` is set. */
+    bool behind;     /* True while so much output is queued that the sender must wait. */
+    bool may_pause;  /* True if the stream is exempt from the write timeout until `ended` is set. */
     /* True once our side has ended the response.  Queued output is still sent, but further input is
      * ignored. */
     bool ended;
@@ -116,36 +116,5 @@ static inline struct http_server *h2_server_of(const struct h2_stream *stream)
 {
     return stream->h2->connection->server;
 }
-
-/* ---- h2_stream.c */
-
-struct h2_stream *h2_stream_new(struct h2 *h2, int32_t id);
-void h2_stream_free(struct h2_stream *stream);
-/* The next four functions only record state and never call a handler, so nghttp2's callbacks may
- * use them. */
-void h2_stream_add_header(struct h2_stream *stream, struct slice name, struct slice value);
-void h2_stream_add_input(struct h2_stream *stream, struct slice bytes);
-int h2_stream_take_output(struct h2_stream *stream, uint8_t *out, size_t size);
-void h2_stream_set_pending(struct h2_stream *stream);
-/* Schedules the connection's `run_event`, which dispatches pending streams and writes the
- * output. */
-void h2_wake(struct h2 *h2);
-/* Both functions update the bytes that the stream counts against the memory limit.  Use
- * h2_stream_count_output after adding output: it also sets `behind` if too much output is
- * queued. */
-void h2_stream_recount(struct h2_stream *stream);
-void h2_stream_count_output(struct h2_stream *stream);
-bool h2_stream_fits(struct h2_stream *stream, size_t more);
-/* Passes `request` to the server's handler.  The stream takes ownership of the request.  The
- * request borrows the stream's headers and `body`. */
-void h2_stream_call_handler(struct h2_stream *stream, struct http_request *request,
-                            struct slice body);
-/* Acts on a stream's new state: starts its request, tells its handler about input or a disconnect,
- * or frees the stream.  Never call it inside an nghttp2 callback. */
-void h2_stream_dispatch(struct h2_stream *stream);
-/* Resets the stream if its client has exceeded the body timeout or the write timeout.  Returns the
- * time since which the stream has been waiting for the client, or the current time if it is not
- * waiting. */
-uint64_t h2_stream_tick(struct h2_stream *stream);
 
 #endif

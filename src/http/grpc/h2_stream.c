@@ -8,7 +8,7 @@
 #include "../evict.h"
 #include "../request/header_list.h"
 #include "../server_state.h"
-#include "h2_state.h"
+#include "h2_stream.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/grpc.h>

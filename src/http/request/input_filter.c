@@ -13,6 +13,7 @@
 #include "../evict.h"
 #include "../grpc/h2.h"
 #include "../response/response.h"
+#include "chunked_body.h"
 #include "guard.h"
 
 #include <holdfast/blob.h>

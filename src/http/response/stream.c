@@ -10,6 +10,7 @@
 #include "../evict.h"
 #include "../grpc/h2_http.h"
 #include "../grpc/h2_state.h"
+#include "../grpc/h2_stream.h"
 #include "../server_state.h"
 #include "reply.h"
 #include "response.h"

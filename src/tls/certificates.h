@@ -1,0 +1,19 @@
+/* certificates.h - OpenSSL contexts that authenticate with X.509 certificates. */
+#ifndef TLS_CERTIFICATES_H
+#define TLS_CERTIFICATES_H
+
+#include <holdfast/tls.h>
+
+#include <openssl/ssl.h>
+
+/* Creates a server or client context from the certificate files in `files`.  On failure, returns
+ * NULL with the reason in `why`. */
+SSL_CTX *certificates_context(const struct tls_files *files, bool server, char *why);
+/* Returns the earliest expiry time in the context's own certificate chain, in seconds since 1970.
+ * Returns 0 if the context has no certificate. */
+int64_t certificates_expire(const SSL_CTX *context);
+/* Verifies the certificate of an open connection again, against the CA and the revocation list of
+ * `context`.  Returns true if the certificate is still accepted. */
+bool certificates_accept(SSL_CTX *context, SSL *connection);
+
+#endif

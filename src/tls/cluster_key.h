@@ -1,0 +1,26 @@
+/* cluster_key.h - OpenSSL contexts that authenticate with a secret key that all nodes share. */
+#ifndef TLS_CLUSTER_KEY_H
+#define TLS_CLUSTER_KEY_H
+
+#include <holdfast/tls.h>
+
+#include <openssl/ssl.h>
+
+/* Creates a server or client context with the one or two keys in the file files->cluster_key.  On
+ * failure, returns NULL with the reason in `why`. */
+SSL_CTX *cluster_key_context(const struct tls_files *files, bool server, char *why);
+/* Returns true if the context authenticates with cluster keys, and false if it uses
+ * certificates. */
+bool cluster_key_is_in_context(const SSL_CTX *context);
+unsigned cluster_key_count(const SSL_CTX *context);
+/* Selects which cluster key a client connection offers.  `slot` is taken modulo the number of
+ * keys. */
+void cluster_key_choose(SSL *connection, unsigned slot);
+/* Returns true if the connection's handshake used a cluster key, even if that key has since been
+ * removed from the file. */
+bool cluster_key_is_used(const SSL *connection);
+/* Returns true if `context` has the key that the connection was made with.  After a reload, this
+ * finds the connections whose key was removed from the file. */
+bool cluster_key_accepts(const SSL_CTX *context, const SSL *connection);
+
+#endif

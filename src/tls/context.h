@@ -1,0 +1,25 @@
+/* context.h - creates OpenSSL contexts with the settings that certificates and cluster keys share.
+ */
+#ifndef TLS_CONTEXT_H
+#define TLS_CONTEXT_H
+
+#include <holdfast/tls.h>
+
+#include <openssl/ssl.h>
+
+/* Writes "<begin> <path>: <OpenSSL's reason>" to `why`, and clears OpenSSL's errors.  Always
+ * returns false. */
+bool tls_reject(char *why, const char *begin, const char *path);
+
+/* Creates a server or client context with the settings that certificates and cluster keys share.  A
+ * context for a client port also offers HTTP/2, and may accept TLS 1.2.  On failure, returns NULL
+ * with the reason in `why`. */
+SSL_CTX *context_new(const struct tls_files *files, bool server, char *why);
+
+/* The path of a file that is not configured is NULL or empty. */
+static inline bool path_is_set(const char *path)
+{
+    return path != NULL && path[0] != '\0';
+}
+
+#endif
