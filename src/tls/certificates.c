@@ -3,10 +3,13 @@
  * It loads our certificate and private key, the certificate authority (CA) and the revocation list,
  * and explains the usual mistakes in those files.  After a reload, it can verify the other side of
  * an open connection again. */
+#include "certificates.h"
+
+#include "context.h"
+
 #include <holdfast/blob.h>
 #include <holdfast/file_user.h>
 #include <holdfast/secret_file.h>
-#include <holdfast/tls.h>
 #include <holdfast/values.h>
 
 #include <openssl/err.h>
@@ -15,9 +18,6 @@
 #include <stdlib.h>
 #include <sys/param.h>
 #include <time.h>
-
-#include "certificates.h"
-#include "context.h"
 
 /* ---- reading the files */
 

@@ -5,20 +5,20 @@
  * of a session, so we build a session with the key as its secret for each handshake.  The client
  * tells the server which key it uses by sending the key's name in plain text.  The name is derived
  * from a SHA-256 digest of the key, so it does not reveal the key. */
+#include "cluster_key.h"
+
+#include "context.h"
+
 #include <holdfast/base64.h>
 #include <holdfast/blob.h>
 #include <holdfast/panic.h>
 #include <holdfast/secret_file.h>
-#include <holdfast/tls.h>
 #include <holdfast/values.h>
 
 #include <openssl/evp.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "cluster_key.h"
-#include "context.h"
 
 enum { KEYS_MAX = 2, SECRET_SIZE = 32, NAME_SIZE = 8, FILE_MAX = 4096 };
 enum { ENCODED_SIZE = 43 }; /* SECRET_SIZE bytes take 43 characters in unpadded base64. */

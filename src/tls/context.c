@@ -5,13 +5,12 @@
  * replace that policy.  So this file only narrows what the system allows.  It raises the lowest
  * version, and it vetoes single ciphers and key exchange groups instead of setting lists of
  * them. */
-#include <holdfast/tls.h>
+#include "context.h"
+
 #include <holdfast/values.h>
 
 #include <openssl/err.h>
 #include <sys/param.h>
-
-#include "context.h"
 
 bool tls_reject(char *why, const char *begin, const char *path)
 {

@@ -4,18 +4,18 @@
  * This file validates headers, because nghttp2's own checks reject what etcdctl sends as
  * `:authority`.  Memory is not bounded by HTTP/2's flow control.  Instead, each stream counts its
  * buffers against the server's memory limit, and a stream that does not fit is refused. */
+#include "h2_stream.h"
+
 #include "../connection.h"
 #include "../evict.h"
 #include "../request/header_list.h"
-#include "../server_state.h"
-#include "h2_stream.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/grpc.h>
 #include <holdfast/http.h>
 #include <holdfast/panic.h>
 
 #include <stdlib.h>
+#include <string.h>
 
 enum {
     /* The streams of one connection may use this many bytes without counting against the memory

@@ -2,7 +2,10 @@
 #ifndef HTTP_GRPC_H2_STREAM_H
 #define HTTP_GRPC_H2_STREAM_H
 
+#include "../server_state.h"
 #include "h2_state.h"
+
+#include <holdfast/blob.h>
 
 struct h2_stream *h2_stream_new(struct h2 *h2, int32_t id);
 void h2_stream_free(struct h2_stream *stream);

@@ -9,8 +9,6 @@
  * here. */
 #include "chunked_body.h"
 
-#include "guard.h"
-
 #include <holdfast/hex.h>
 
 enum { SIZE_DIGITS_MAX = 8 };
