@@ -11,42 +11,56 @@
  *     holdfast_result_free(r);
  *     holdfast_close(db);
  *
- * Compile and link with `pkg-config --cflags --libs libholdfast`.  See libholdfast(3).
+ * Compile and link with `pkg-config --cflags --libs libholdfast`.  The manual is libholdfast(3).
  *
- * THREADS.  A handle may be used by any number of threads; calls run concurrently, each on
- * a connection of its own.  Call holdfast_close after all other calls have returned.  A result
- * belongs to the caller that got it.
+ * REVISIONS.  Each write that changes keys gets the next number of one counter for the whole store,
+ * its revision.  The revision of a key is that of the last write to the key.
  *
- * FORK.  The child of fork(2) may use and close an inherited handle; it makes its own connections.
+ * THREADS.  Any number of threads may use one handle (`struct holdfast`).  Their calls run
+ * concurrently, each on a connection of its own.  Call holdfast_close after all other calls have
+ * returned.
+ *
+ * FORK.  The child of fork(2) may use and close an inherited handle, and makes its own connections.
  * Leases, locks, watches and calls in progress stay with the parent, and nothing that the child
- * does affects them.  In the child a lease has no time left and `lost` is not called; closing it
- * only frees it.  That, and a call whose callback has forked, returns HOLDFAST_FORKED.
+ * does affects them.  In the child, an inherited lease has no time left, and its `lost` callback is
+ * not called.  Closing such a lease only frees it, and returns HOLDFAST_FORKED.  If a callback
+ * forks, the call that ran it also returns HOLDFAST_FORKED in the child.
  *
- * OWNERSHIP.  Arguments are borrowed for the call.  Every call returns a result, never NULL, even
- * when out of memory; the caller frees it with holdfast_result_free, which also frees everything it
- * points to.
+ * OWNERSHIP.  The library borrows arguments only for the duration of the call.  A function that
+ * returns a `struct holdfast_result` never returns NULL, even when memory runs out.  The caller
+ * frees the result with holdfast_result_free, which also frees everything that the result points
+ * to.
  *
- * UNITS.  Sizes are bytes, times milliseconds.  Keys (1 to 8192 bytes) and values (up to 10 MiB)
- * are bytes of any kind.  Bytes in a result are followed by a NUL that is not counted.
+ * STRUCTS WITH A `size`.  Start each such struct with its macro, for example HOLDFAST_CALL_INIT.
+ * The macro sets `size` to the size of the struct, so that a program built against an older header
+ * works with a newer library.
  *
- * BLOCKING.  A call returns at its deadline at the latest (5 s by default).  Until then it tries
- * other nodes and backs off with jitter between rounds.  It retries only when that is safe:
- * requests that were never sent or that a node reports as not applied, reads, and writes with an
- * idempotency key.  The library gives each write such a key, so it is applied at most once. The
- * outcome is HOLDFAST_UNKNOWN if the deadline comes first, or if the cluster does not accept such
- * keys; only the caller can know whether another call is then safe (`if_revision`, or an
- * `idempotency_key` of its own, makes it safe).
+ * UNITS.  Sizes are in bytes, times in milliseconds.  Keys (1 to 8192 bytes) and values (up to 10
+ * MiB) may contain any bytes.  Bytes in a result are followed by a NUL that their size does not
+ * include.
  *
- * NODES.  Any node serves any request.  The library learns the leader from the nodes' answers and
- * asks it first; it learns the other members too, so that a handle outlives the nodes that it was
- * opened with, unless `only_endpoints` is set.  A node that has not served lately is first asked
- * whether it is ready, and skipped if it is not.  It sends nothing to a loopback address that a
- * remote node named, and nothing from https to http.  Proxies in the environment are not used.  The
- * library raises no signals and needs no initialisation.
+ * BLOCKING AND RETRIES.  A call returns at its deadline at the latest (after 5 s by default).
+ * Until then it tries one node after another, and backs off with jitter when all have failed.  It
+ * repeats a request only when that is safe: if the request was never sent, a node reports it as not
+ * applied, it is a read, or it is a write with an idempotency key.  The cluster applies all writes
+ * with the same idempotency key only once, and the library generates such a key for each write.
  *
- * SECURITY.  A node at https:// is sent nothing before its certificate was verified.  A token goes
- * over plain HTTP only to this machine, whether the URL comes from the endpoints, a redirect or the
- * member list.  The files are read again for each new connection, so they can be replaced. */
+ * A write ends with the outcome HOLDFAST_UNKNOWN if the deadline passes while it may have been
+ * applied, or if its response is lost and the cluster did not accept its idempotency key.  Only the
+ * caller can know whether calling again is then safe.  It is safe if both calls have the same
+ * `if_revision`, or the same `idempotency_key` of the caller's own.
+ *
+ * NODES.  Any node serves any request.  The library learns the leader from the nodes' responses,
+ * and asks it first.  Unless `only_endpoints` is set, it also learns the other members, so a handle
+ * still works when the nodes that it was opened with are gone.  A node that has not served a
+ * request lately is first asked whether it is ready, and is skipped if it is not.  The library
+ * never follows a remote node to a loopback address, or an https node to http.  It ignores proxy
+ * settings in the environment, raises no signals, and needs no initialisation.
+ *
+ * SECURITY.  The library sends nothing to an https node before it has verified the node's
+ * certificate.  It sends the token over plain HTTP only to this machine, whether the URL comes from
+ * the endpoints, a redirect or the member list.  The certificate and key files are read again for
+ * each new connection, so they can be replaced while the program runs. */
 #ifndef HOLDFAST_CLIENT_H
 #define HOLDFAST_CLIENT_H
 
@@ -60,69 +74,85 @@ extern "C" {
 #endif
 
 enum {
-    HOLDFAST_MESSAGE_MAX = 512, /* bytes, NUL included */
-    HOLDFAST_URL_MAX = 280,     /* of a node's base URL, NUL included */
-    HOLDFAST_NODES_MAX = 64,    /* nodes that a handle remembers; the first 32 are endpoints */
+    /* The size of a buffer that holds any error message, with its NUL. */
+    HOLDFAST_MESSAGE_MAX = 512,
+    /* The size of a buffer that holds a node's base URL ("http://db1:8001"), with its NUL. */
+    HOLDFAST_URL_MAX = 280,
+    /* A handle remembers at most this many nodes: up to HOLDFAST_ENDPOINTS_MAX that were passed to
+     * holdfast_open, and further members that it learns from the cluster. */
+    HOLDFAST_NODES_MAX = 64,
     HOLDFAST_ENDPOINTS_MAX = 32,
     HOLDFAST_KEY_MAX = 8192,
     HOLDFAST_IDEMPOTENCY_KEY_MAX = 64,
-    HOLDFAST_VALUE_MAX = 10 * 1024 * 1024, /* nodes accept 1.5 MiB, unless --max-request-size */
+    /* The library refuses larger values.  Nodes accept only 1.5 MiB, unless they were started with
+     * a larger --max-request-size. */
+    HOLDFAST_VALUE_MAX = 10 * 1024 * 1024,
 };
 
 /* ---- errors */
 
 enum holdfast_error {
     HOLDFAST_OK = 0,
-    /* the request */
-    HOLDFAST_BAD_ARGUMENT,     /* refused by the library; nothing was sent */
-    HOLDFAST_BAD_REQUEST,      /* refused by the node: 400, 405, 411, 414, 415 */
-    HOLDFAST_NOT_FOUND,        /* no such key: 404 */
-    HOLDFAST_CONDITION_FAILED, /* the key is at another revision: 412; another client has the lock:
-                                * 409 */
-    HOLDFAST_TOO_LARGE,        /* key, value, batch or answer; the message names the limit */
-    /* the cluster; the same call may succeed later */
-    HOLDFAST_OVERLOADED,    /* 429 */
-    HOLDFAST_NO_LEADER,     /* no leader until the deadline */
-    HOLDFAST_TOO_STALE,     /* max_stale_ms or min_revision could not be met */
-    HOLDFAST_NO_SPACE,      /* the quota or the disks are full; deletes still work */
-    HOLDFAST_SHUTTING_DOWN, /* the last node asked is going down */
-    HOLDFAST_STATE_DIFFERS, /* its data differs from the other members' */
-    HOLDFAST_TIMEOUT,       /* no answer before the deadline */
-    HOLDFAST_UNREACHABLE,   /* no node accepted a connection */
-    /* unexpected failures */
-    HOLDFAST_BROKEN_ANSWER, /* the connection broke, or the answer is not Holdfast's */
-    HOLDFAST_SERVER_ERROR,  /* 500, or an error that this library does not know; see `code` */
+    HOLDFAST_BAD_ARGUMENT, /* The library refused the arguments, and sent nothing. */
+    /* The node refused the request as invalid (HTTP 400, 405, 411, 414 or 415). */
+    HOLDFAST_BAD_REQUEST,
+    HOLDFAST_NOT_FOUND, /* The key, lease, member, role or token does not exist (HTTP 404). */
+    /* The key is not at the revision that the write required (HTTP 412), or another client holds
+     * the lock (HTTP 409). */
+    HOLDFAST_CONDITION_FAILED,
+    /* A key, value, batch or response exceeds a limit.  The result's message names the limit. */
+    HOLDFAST_TOO_LARGE,
+    HOLDFAST_OVERLOADED, /* The node has too much work (HTTP 429).  Call again later. */
+    HOLDFAST_NO_LEADER,  /* The cluster had no leader until the deadline.  Call again later. */
+    /* No node had data as recent as the read's `max_stale_ms` or `min_revision` demands. */
+    HOLDFAST_TOO_STALE,
+    HOLDFAST_NO_SPACE,      /* The cluster's quota or its disks are full.  Deletes still work. */
+    HOLDFAST_SHUTTING_DOWN, /* The last node that was asked is shutting down. */
+    /* The last node that was asked refuses to serve, because its data differs from that of the
+     * other members. */
+    HOLDFAST_STATE_DIFFERS,
+    HOLDFAST_TIMEOUT, /* No response arrived before the deadline. */
+    HOLDFAST_UNREACHABLE,
+    HOLDFAST_BROKEN_ANSWER, /* The connection broke, or the response is not from a Holdfast node. */
+    /* The node failed internally (HTTP 500), or sent an error that this library does not know.  The
+     * result's `code` names the error. */
+    HOLDFAST_SERVER_ERROR,
     HOLDFAST_NO_MEMORY,
-    HOLDFAST_CONFLICT, /* 409: a membership change that is invalid or not possible now; or an add to
-                        * a value that is not an integer, or beyond its bounds */
-    /* authentication and authorization */
-    HOLDFAST_UNAUTHENTICATED, /* 401: no valid token or client certificate */
-    HOLDFAST_FORBIDDEN,       /* 403: the identity may not do this; the message names what is
-                               * missing */
-    HOLDFAST_UNTRUSTED,       /* the node's certificate is not accepted, or ours is not, or only one
-                               * speaks TLS */
-    /* history */
-    HOLDFAST_COMPACTED, /* 410: the changes of that revision are no longer retained */
-    /* the caller */
-    HOLDFAST_CANCELLED, /* by `holdfast_lease_options.cancelled` */
-    HOLDFAST_FORKED,    /* the lease, watch or call belongs to the parent of this process */
+    /* The request conflicts with the current state (HTTP 409).  For example, a membership change is
+     * invalid or not possible now, or an add found a value that is not an integer or would leave
+     * its bounds. */
+    HOLDFAST_CONFLICT,
+    HOLDFAST_UNAUTHENTICATED, /* The request had no valid token or client certificate (HTTP 401). */
+    /* The client lacks a permission (HTTP 403).  The result's message names the permission. */
+    HOLDFAST_FORBIDDEN,
+    /* No TLS connection could be made: one side refused the other's certificate, or only one side
+     * speaks TLS. */
+    HOLDFAST_UNTRUSTED,
+    /* The requested revision is older than the history that the cluster still keeps (HTTP 410). */
+    HOLDFAST_COMPACTED,
+    /* The `cancelled` callback in `struct holdfast_lease_options` ended the wait for a lock. */
+    HOLDFAST_CANCELLED,
+    /* This process is the child of a fork, and the lease, watch or call belongs to the parent. */
+    HOLDFAST_FORKED,
 };
 
-/* How a call ended.  For reads: applied when answered, else not applied. */
+/* Whether a write took effect.  A read counts as applied if it was answered, and as not applied
+ * otherwise. */
 enum holdfast_outcome {
-    HOLDFAST_NOT_APPLIED = 0, /* certainly nothing changed, nor will it */
+    HOLDFAST_NOT_APPLIED = 0, /* The call has changed nothing, and never will. */
     HOLDFAST_APPLIED,
-    HOLDFAST_UNKNOWN, /* it may have been applied, or may yet be */
+    HOLDFAST_UNKNOWN, /* The write may have been applied, or may still be applied later. */
 };
 
-/* "no_leader", "unknown" ...; never NULL. */
+/* These two functions return a constant name for logs, such as "no_leader" or "unknown".  They
+ * never return NULL. */
 const char *holdfast_error_name(enum holdfast_error error);
 const char *holdfast_outcome_name(enum holdfast_outcome outcome);
 
-/* ---- bytes */
+/* ---- keys and values as bytes */
 
 struct holdfast_bytes {
-    const void *data; /* may be NULL if size is 0 */
+    const void *data; /* `data` may be NULL if `size` is 0. */
     size_t size;
 };
 
@@ -137,75 +167,100 @@ static inline struct holdfast_bytes holdfast_text(const char *text)
     return holdfast_bytes(text, strlen(text));
 }
 
-/* ---- opening */
+/* ---- opening and closing a handle */
 
 struct holdfast;
 
-/* All zero but `size` is the default.  Start with HOLDFAST_OPTIONS_INIT: `size` lets a program
- * built against an older header work with a newer library. */
+/* The options of holdfast_open.  Start with HOLDFAST_OPTIONS_INIT, which sets `size` and selects
+ * the defaults. */
 struct holdfast_options {
     size_t size;
-    uint32_t timeout_ms;    /* of a call; 0: 5,000 */
-    size_t answer_max;      /* bytes of one answer; 0: 128 MiB */
-    bool only_endpoints;    /* connect only to the endpoints (tunnels, port forwarding) */
-    const char *user_agent; /* put before the library's own; NULL: nothing */
-    const char *token;      /* the credential; NULL: none, or the client certificate */
-    const char *cacert;     /* PEM file: the nodes' CA certificates; NULL: the system's */
-    const char *cert, *key; /* PEM files: this client's certificate and its key; NULL: none */
-    bool insecure;          /* send the token over plain HTTP to other machines, too */
-    uint64_t flags;         /* HOLDFAST_NO_IDEMPOTENCY_KEYS, or 0 */
+    uint32_t timeout_ms; /* The timeout of each call that does not set its own.  0 means 5,000. */
+    size_t answer_max; /* A call fails if a response has more bytes than this.  0 means 128 MiB. */
+    /* If true, the library connects only to the endpoints that were passed to holdfast_open, not to
+     * members that it learns of.  Use it behind tunnels and port forwarding. */
+    bool only_endpoints;
+    /* Text that goes before the library's own name in the User-Agent header, or NULL. */
+    const char *user_agent;
+    /* The token that authenticates each request.  With NULL, the client is anonymous or is
+     * identified by its certificate. */
+    const char *token;
+    /* The path of a PEM file with the certificate authorities that sign the nodes' certificates.
+     * With NULL, the system's authorities are trusted. */
+    const char *cacert;
+    /* The paths of the PEM files with this client's certificate and private key.  Both are NULL if
+     * the client has no certificate. */
+    const char *cert, *key;
+    bool insecure;  /* If true, the token may also be sent over plain HTTP to other machines. */
+    uint64_t flags; /* Either 0 or HOLDFAST_NO_IDEMPOTENCY_KEYS. */
 };
-/* The library generates no keys, and never retries a write that may have been applied. */
+/* With this flag, the library generates no idempotency keys.  It then never retries a write that
+ * may have been applied, unless the caller supplies a key. */
 enum { HOLDFAST_NO_IDEMPOTENCY_KEYS = 1 };
 #define HOLDFAST_OPTIONS_INIT                                                                      \
     {                                                                                              \
         sizeof(struct holdfast_options), 0, 0, false, NULL, NULL, NULL, NULL, NULL, false, 0       \
     }
 
-/* `endpoints` lists nodes, separated by commas or spaces: "http://db1:8001,http://db2:8001".
- * Scheme (http, https), host and port may be omitted; they default to those of the previous entry,
- * initially http (https with `cacert` or `cert`), localhost and 8001: "localhost:8001,8002,8003".
- * No path, no user name.  A subset of the nodes is enough.  Does not connect yet.  On failure
- * (BAD_ARGUMENT, NO_MEMORY) the reason is in `message`, which may be NULL, and *out is
- * NULL. */
+/* Creates a handle for a cluster in *out, without connecting yet.  `options` may be NULL.
+ *
+ * `endpoints` lists some or all of the nodes, separated by commas or spaces, as in
+ * "http://db1:8001,http://db2:8001".  An entry has no path and no user name.  Its scheme defaults
+ * to that of the previous entry, and a bare port uses the previous host: "localhost:8001,8002,8003"
+ * names three nodes.  A host without a port means port 8001.  The first entry defaults to
+ * localhost, and to http (https if `cacert` or `cert` is set).
+ *
+ * On failure, returns HOLDFAST_BAD_ARGUMENT or HOLDFAST_NO_MEMORY, sets *out to NULL, and writes
+ * the reason to `message` unless that is NULL. */
 enum holdfast_error holdfast_open(const char *endpoints, const struct holdfast_options *options,
                                   struct holdfast **out, char message[HOLDFAST_MESSAGE_MAX]);
-void holdfast_close(struct holdfast *db); /* NULL is allowed */
+/* Closes the handle's connections and frees it.  Does nothing if `db` is NULL. */
+void holdfast_close(struct holdfast *db);
 
-/* Replaces the token for later requests, for example before it expires.  BAD_ARGUMENT, with no
- * change, if it is malformed or the handle was opened without one. */
+/* Replaces the token for later requests, for example before it expires.  Returns
+ * HOLDFAST_BAD_ARGUMENT and changes nothing if the new token is malformed, or if the handle was
+ * opened without a token. */
 enum holdfast_error holdfast_set_token(struct holdfast *db, const char *token);
 
-/* ---- how a call is made */
+/* ---- the options of a single call */
 
 enum holdfast_consistency {
-    HOLDFAST_LINEARIZABLE = 0, /* sees every write that was acknowledged before */
-    HOLDFAST_LEASE,            /* the same if clock drift is bounded; saves a round trip */
-    HOLDFAST_STALE,            /* the node's local state */
+    /* The read sees every write that was acknowledged before the read began. */
+    HOLDFAST_LINEARIZABLE = 0,
+    /* The read relies on the leader's lease, which saves a round trip between the nodes.  It is
+     * linearizable as long as the nodes' clocks run at nearly the same speed. */
+    HOLDFAST_LEASE,
+    HOLDFAST_STALE, /* The read returns the node's local data, which may be out of date. */
 };
 
-/* For the defaults, pass NULL or zero everything but `size`. */
+/* The options of one call.  Start with HOLDFAST_CALL_INIT.  A function that takes these options
+ * also accepts NULL, which selects the defaults. */
 struct holdfast_call {
     size_t size;
-    uint32_t timeout_ms; /* 0: the handle's */
-    /* reads */
+    uint32_t timeout_ms; /* 0 means the timeout that the handle was opened with. */
+    /* Writes ignore `consistency`, `max_stale_ms` and `min_revision`. */
     enum holdfast_consistency consistency;
-    uint32_t max_stale_ms; /* with HOLDFAST_STALE: the maximum age; 0: any age */
-    uint64_t min_revision; /* wait until the node has this revision; 0: do not */
-    /* put, touch and delete of one key */
+    /* A HOLDFAST_STALE read fails if the node's data may be older than this.  0 allows any age. */
+    uint32_t max_stale_ms;
+    /* A read waits until the node has applied this revision.  0 means that it does not wait. */
+    uint64_t min_revision;
+    /* If true, a put, touch or delete of one key is applied only if the key is at `if_revision`. */
     bool conditional;
-    uint64_t if_revision; /* apply only if the key is at this revision; 0: only if absent */
-    /* Ask only this node (a base URL), once, leader or not; NULL: the library chooses. */
+    uint64_t if_revision; /* 0 means that the key must not exist. */
+    /* If this is a node's base URL, the request goes only to that node, and is not retried.  With
+     * NULL, the library chooses the nodes. */
     const char *node;
-    /* put: the key expires this long after its last put, or with this lease (a 16-digit id); 0 and
-     * NULL: never.  HOLDFAST_TTL_KEEP: when it would have without this put */
+    /* These two members make the key of a put expire: either `ttl_ms` after the put, or when the
+     * lease with the id `lease` (16 hexadecimal digits) ends.  With 0 and NULL, the key never
+     * expires.  If `ttl_ms` is HOLDFAST_TTL_KEEP, the put leaves the key's expiry as it is. */
     uint64_t ttl_ms;
     const char *lease;
-    /* writes: 1 to 64 visible characters; all calls with this key are applied once.  NULL: the
-     * library makes a key for this call */
+    /* The cluster applies all writes with the same idempotency key only once.  The key has 1 to 64
+     * visible ASCII characters.  With NULL, the library generates a key that covers the retries
+     * within this call. */
     const char *idempotency_key;
-    /* get and list: read the past, at a WHEN.  That is a revision ("4711"), a time
-     * ("2026-12-25T09:30:00Z"), an age ("15m") or "now"; NULL: now */
+    /* Makes a get or a list read the data as it was in the past.  The text is a revision ("4711"),
+     * a time ("2026-12-25T09:30:00Z"), an age ("15m") or "now".  NULL means now. */
     const char *at;
 };
 #define HOLDFAST_TTL_KEEP UINT64_MAX
@@ -215,32 +270,42 @@ struct holdfast_call {
             NULL, NULL                                                                             \
     }
 
-/* ---- results */
+/* ---- what a call returns */
 
 struct holdfast_kv {
     struct holdfast_bytes key;
-    struct holdfast_bytes value; /* data is NULL if it was not asked for */
-    uint64_t revision;           /* of the last change */
+    struct holdfast_bytes value; /* `value.data` is NULL if the call did not ask for values. */
+    uint64_t revision;           /* The revision of the last write to the key. */
     uint64_t create_revision;
-    uint64_t version; /* changes since it was created, from 1 */
-    bool expires;     /* it has a time to live or a lease */
-    uint64_t left_ms; /* holdfast_get, unless stale: the time until it expires; 0: not known */
-    /* holdfast_get and holdfast_list only: */
-    uint64_t lease_ttl_ms; /* the time to live that it was given; 0: it does not expire */
-    const char *lease;     /* NULL: none, or its time to live is its own */
+    /* How often the key was written since its creation.  A new key has version 1. */
+    uint64_t version;
+    bool expires; /* True if the key has a time to live, or is bound to a lease. */
+    /* The time until the key expires, or 0 if that is not known.  Only a holdfast_get that is not a
+     * stale read reports it. */
+    uint64_t left_ms;
+    /* The full time to live of the key or of its lease, or 0 if the key does not expire.  Only
+     * holdfast_get and holdfast_list report it. */
+    uint64_t lease_ttl_ms;
+    /* The id of the lease that the key is bound to.  It is NULL if the key does not expire, or was
+     * put with `ttl_ms` instead of a lease.  Only holdfast_get and holdfast_list report it. */
+    const char *lease;
 };
 
-/* A put or a delete in the history. */
+/* One put or delete of a key, as holdfast_history returns it. */
 struct holdfast_past_change {
     bool deleted;
-    struct holdfast_kv kv; /* of a delete: only key and revision */
-    const char *time;      /* "2026-12-25T09:30:00.123Z"; "" if it predates an import from etcd */
+    struct holdfast_kv kv; /* For a delete, only `kv.key` and `kv.revision` are set. */
+    /* When the change was made, as in "2026-12-25T09:30:00.123Z".  It is "" for a change that was
+     * made in etcd and imported from there. */
+    const char *time;
 };
 
 enum holdfast_revert_action {
     HOLDFAST_REVERT_PUT,
     HOLDFAST_REVERT_DELETE,
-    HOLDFAST_REVERT_SKIP, /* the key differs, but has a lease or had one */
+    /* The key differs from its earlier state, but the revert leaves it alone, because the key has
+     * or had a lease or a time to live. */
+    HOLDFAST_REVERT_SKIP,
 };
 
 struct holdfast_reverted_key {
@@ -248,12 +313,13 @@ struct holdfast_reverted_key {
     struct holdfast_bytes key;
 };
 
-/* What a revert did, or would do. */
+/* The report of holdfast_revert: which keys it changed, or would change after a dry run. */
 struct holdfast_reverted {
-    uint64_t to;                              /* the revision that it returned to, */
-    const char *time;                         /* and its time or "" */
-    uint64_t put, deleted, skipped;           /* keys */
-    const struct holdfast_reverted_key *keys; /* in order; at most 100 for each action */
+    uint64_t to;                    /* The earlier revision whose state was restored. */
+    const char *time;               /* The time of the revision `to`, or "" if it is not known. */
+    uint64_t put, deleted, skipped; /* The number of keys for each action. */
+    /* The affected keys in key order, but at most 100 for each action. */
+    const struct holdfast_reverted_key *keys;
     size_t n_keys;
 };
 
@@ -261,112 +327,159 @@ enum holdfast_op_type {
     HOLDFAST_OP_SET,
     HOLDFAST_OP_GET,
     HOLDFAST_OP_DELETE,
-    HOLDFAST_OP_DELETE_PREFIX, /* the key is the prefix */
-    HOLDFAST_OP_ADD,           /* to a decimal 64-bit integer; an absent key counts as 0 */
-    HOLDFAST_OP_LIST,          /* the key is the prefix */
-    HOLDFAST_OP_APPEND,        /* creates a key that sorts after those appended to this prefix */
-    HOLDFAST_OP_POP,           /* deletes or claims the first key of a prefix, and returns it */
-    HOLDFAST_OP_TOUCH,         /* as holdfast_touch, with `ttl_ms` */
-    HOLDFAST_OP_ADD_WITHIN,    /* an add with bounds; its result has the type HOLDFAST_OP_ADD */
-    HOLDFAST_OP_DELETE_ALL,    /* takes no key; its result has the type HOLDFAST_OP_DELETE_PREFIX */
+    HOLDFAST_OP_DELETE_PREFIX, /* Deletes all keys that begin with the operation's `key`. */
+    /* Adds a number to a value that is a 64-bit integer in decimal text.  An absent key counts as
+     * 0. */
+    HOLDFAST_OP_ADD,
+    HOLDFAST_OP_LIST, /* Lists the keys that begin with the operation's `key`. */
+    /* Adds an item to a queue.  The operation's `key` is a prefix, under which the node creates a
+     * new key that sorts after all keys appended earlier. */
+    HOLDFAST_OP_APPEND,
+    /* Takes an item from a queue: returns and deletes the first key under the prefix in the
+     * operation's `key`.  If `extras->to` is set, the item is marked as taken instead of
+     * deleted. */
+    HOLDFAST_OP_POP,
+    HOLDFAST_OP_TOUCH, /* Restarts the key's time to live at `ttl_ms`, as holdfast_touch does. */
+    /* Like HOLDFAST_OP_ADD, but fails if the sum is outside `extras->min` and `extras->max`.  Its
+     * result has the type HOLDFAST_OP_ADD. */
+    HOLDFAST_OP_ADD_WITHIN,
+    /* Deletes every key.  The operation's `key` must be empty.  Its result has the type
+     * HOLDFAST_OP_DELETE_PREFIX. */
+    HOLDFAST_OP_DELETE_ALL,
 };
 
 struct holdfast_op_result {
     enum holdfast_op_type type;
-    bool ok;               /* get, pop: found; delete: there was something to delete; else true */
-    struct holdfast_kv kv; /* get, pop: what was found; add: the new value; else key and revision */
-    uint64_t deleted;      /* delete and delete by prefix: keys removed */
-    bool created;          /* set, add: the key is new */
-    bool more;             /* list: there are further keys */
-    uint32_t n_kvs; /* its items in the result's `kvs`, in order: a list's, or a pop's claim */
+    /* For a get or a pop, true if a key was found.  For a delete, true if the key existed.  Always
+     * false for a delete by prefix, and always true for the other types. */
+    bool ok;
+    /* For a get or a pop, the key that was found.  For an add, the key with its new value.  Other
+     * writes return the key and its revision, and a list or a delete by prefix returns its prefix
+     * as `kv.key`. */
+    struct holdfast_kv kv;
+    uint64_t deleted; /* The number of keys that a delete or a delete by prefix removed. */
+    bool created;     /* True if a set, an add or an append created the key. */
+    bool more;        /* True if a list has further keys beyond its limit. */
+    /* How many items of `holdfast_result.kvs` belong to this operation.  They follow the items of
+     * the earlier operations.  A list has one item for each key, and a pop with `extras->to` has
+     * one for the key that it created under `to`. */
+    uint32_t n_kvs;
 };
 
 struct holdfast_member {
-    const char *id;        /* 64 bits, as the node writes them */
-    const char *name;      /* human-readable; "" if not announced */
-    const char *role;      /* leader, voter, witness, learner */
-    const char *raft_addr; /* host:port */
-    const char *http_addr; /* "" if not announced */
+    const char *id; /* The member's 64-bit id, as hexadecimal text. */
+    /* The name that the operator gave the node, or "" if the member has not announced it yet. */
+    const char *name;
+    const char *role;      /* One of "leader", "voter", "witness" and "learner". */
+    const char *raft_addr; /* The "host:port" at which other members reach this one. */
+    /* The "host:port" for clients, or "" if the member has not announced it yet. */
+    const char *http_addr;
     bool leader;
-    /* As the leader sees it; UINT64_MAX: not known. */
+    /* The leader's view of this member: the last log index known to be replicated to it, how many
+     * entries it is behind, and the time since it last answered.  Each is UINT64_MAX if not
+     * known. */
     uint64_t match_index, lag, last_contact_ms;
 };
 
 struct holdfast_status {
     const char *id, *name;
-    const char *state;  /* leader, follower, candidate */
-    const char *leader; /* id of the leader, "" if none */
+    const char *state;  /* The node's Raft state, such as "leader", "follower" or "candidate". */
+    const char *leader; /* The id of the leader, or "" if the node knows of none. */
     const char *version;
     const char *leader_name;
     uint64_t term, commit_index, applied_index, log_first_index, log_last_index;
     uint64_t revision, keys, uptime_ms;
-    const char *digest; /* of all data after the applied entry, 16 hexadecimal digits */
-    const char *alarms; /* comma-separated names; "" if there are none */
+    /* A checksum of all the node's data as of `applied_index`, in 16 hexadecimal digits. */
+    const char *digest;
+    const char *alarms; /* The names of the active alarms, separated by commas, or "". */
 };
 
-/* Filled by the library.  Strings are "" when there is nothing to say, never NULL. */
+/* The result of any call.  Members that do not apply to the call are 0 or NULL, except for strings,
+ * which are "" and never NULL. */
 struct holdfast_result {
     enum holdfast_error error;
     enum holdfast_outcome outcome;
-    int http_status;     /* of the last answer; 0: there was none */
-    unsigned attempts;   /* requests made, connections refused included */
-    const char *code;    /* the node's stable code, "no_leader"; see holdfast-api(7) */
-    const char *message; /* one readable sentence, without a full stop */
-    const char *hint;    /* what to do about it */
-    const char *node;    /* base URL of the node that answered last, or was asked last */
-    const char *leader;  /* base URL of the leader as that node sees it */
+    int http_status;   /* The status of the last HTTP response, or 0 if none arrived. */
+    unsigned attempts; /* How many times the call tried a node, including refused connections. */
+    /* The node's name for the error, such as "no_leader".  These names do not change between
+     * releases, and holdfast-api(7) lists them. */
+    const char *code;
+    const char *message; /* The error as one readable sentence, without a full stop. */
+    const char *hint;    /* Advice on what to do about the error. */
+    /* The base URL of the node that this result came from, or else of the last node that was
+     * tried. */
+    const char *node;
+    const char *leader; /* The base URL of the leader, according to `node`. */
 
-    /* The store's revision: created by a write, or seen by a read or a failed condition. */
+    /* The revision that a write created, or the revision that a read or a failed condition saw. */
     uint64_t revision;
-    const struct holdfast_kv *kvs; /* get: one; list: n_kvs */
+    /* The keys that were read: one for a get, and `n_kvs` for a list. */
+    const struct holdfast_kv *kvs;
     size_t n_kvs;
-    bool created;     /* put: the key is new */
-    uint64_t deleted; /* delete, delete by prefix: keys removed */
-    uint64_t count;   /* list: keys and prefixes in this page, with count_only in the whole range */
-    bool more;        /* list: there is another page; ask with this cursor */
+    bool created;     /* True if a put created the key, and false if it replaced a value. */
+    uint64_t deleted; /* The number of keys that a delete or a delete by prefix removed. */
+    /* For a list, the number of keys and prefixes in this page.  With `count_only`, the number of
+     * keys in the whole range. */
+    uint64_t count;
+    /* True if a list or a history has another page.  Pass `cursor` in the next call to get it. */
+    bool more;
     const char *cursor;
-    const struct holdfast_op_result *ops; /* batch, transaction: one for each operation that was
-                                           * applied */
+    /* For a batch or a transaction, one result for each operation that was applied. */
+    const struct holdfast_op_result *ops;
     size_t n_ops;
-    size_t failed_op; /* the operation that failed, or whose condition did; SIZE_MAX: none */
+    /* The index of the operation that made a batch or a transaction fail, or SIZE_MAX if none
+     * did. */
+    size_t failed_op;
 
-    const struct holdfast_status *status;  /* holdfast_status; else NULL */
-    const struct holdfast_member *members; /* holdfast_info */
+    const struct holdfast_status *status;  /* Only holdfast_status sets this pointer. */
+    const struct holdfast_member *members; /* Only holdfast_info returns the members. */
     size_t n_members;
 
-    struct holdfast_bytes json; /* the raw response body */
+    struct holdfast_bytes json; /* The body of the HTTP response, unparsed. */
 
-    bool succeeded;     /* transaction: all comparisons held, and the operations of `then` were
-                         * applied */
-    const char *branch; /* transaction: the branch of `failed_op`, "then" or "else"; or "" */
+    /* True if all comparisons of a transaction held, so that its `then_ops` were applied. */
+    bool succeeded;
+    /* The branch of a transaction that `failed_op` refers to: "then", "else", or "" if there is
+     * none. */
+    const char *branch;
 
-    const struct holdfast_past_change *changes; /* history: `count` of them, newest first */
-    /* history, HOLDFAST_COMPACTED: the oldest revision that can be read, and its time or "".
-     * compact: the same afterwards; `count` revisions before it are forgotten */
+    /* holdfast_history returns `count` changes here, newest first. */
+    const struct holdfast_past_change *changes;
+    /* The oldest revision that can still be read, and its time ("" if not known).  They are set by
+     * holdfast_history, and with the error HOLDFAST_COMPACTED.  holdfast_compact sets them to the
+     * oldest revision after the compaction, and `count` to the number of revisions that it
+     * discards. */
     uint64_t oldest_revision;
     const char *oldest_time;
-    const struct holdfast_reverted *reverted; /* holdfast_revert; else NULL */
+    const struct holdfast_reverted *reverted; /* Only holdfast_revert sets this pointer. */
 
-    const struct holdfast_bytes *prefixes; /* list with a delimiter: in the order of the list */
+    /* For a list with a `delimiter`, the prefixes that stand for deeper keys, like the
+     * subdirectories in a directory listing.  They are sorted like `kvs`. */
+    const struct holdfast_bytes *prefixes;
     size_t n_prefixes;
 };
 
-void holdfast_result_free(struct holdfast_result *result); /* NULL is allowed */
+/* Frees the result and everything that it points to.  Does nothing if `result` is NULL. */
+void holdfast_result_free(struct holdfast_result *result);
 
-/* ---- keys and values */
+/* ---- reading and writing keys */
 
+/* Reads one key into `kvs[0]` of the result.  Fails with HOLDFAST_NOT_FOUND if there is no such
+ * key. */
 struct holdfast_result *holdfast_get(struct holdfast *db, struct holdfast_bytes key,
                                      const struct holdfast_call *call);
 
+/* Creates a key or replaces its value.  The result has the new `revision`, and `created`. */
 struct holdfast_result *holdfast_put(struct holdfast *db, struct holdfast_bytes key,
                                      struct holdfast_bytes value, const struct holdfast_call *call);
 
-/* The key expires `ttl_ms` from now; its value and revision stay.  NOT_FOUND if there is no such
- * key, BAD_REQUEST unless it has a time to live of its own. */
+/* Makes the key expire `ttl_ms` from now, without changing its value or revision.  Fails with
+ * HOLDFAST_NOT_FOUND if there is no such key.  Fails with HOLDFAST_BAD_REQUEST if the key does not
+ * expire, or is bound to a lease. */
 struct holdfast_result *holdfast_touch(struct holdfast *db, struct holdfast_bytes key,
                                        uint64_t ttl_ms, const struct holdfast_call *call);
 
-/* NOT_FOUND if there is no such key. */
+/* Deletes one key.  Fails with HOLDFAST_NOT_FOUND if there is no such key. */
 struct holdfast_result *holdfast_delete(struct holdfast *db, struct holdfast_bytes key,
                                         const struct holdfast_call *call);
 
@@ -374,24 +487,28 @@ struct holdfast_result *holdfast_delete(struct holdfast *db, struct holdfast_byt
 struct holdfast_result *holdfast_delete_prefix(struct holdfast *db, struct holdfast_bytes prefix,
                                                const struct holdfast_call *call);
 
-/* Deletes every key, atomically.  No other call does that, so that a prefix which is empty by
- * mistake cannot. */
+/* Deletes every key, atomically.  This is a separate function so that a prefix that is empty by
+ * mistake cannot delete everything: holdfast_delete_prefix refuses an empty prefix. */
 struct holdfast_result *holdfast_delete_all(struct holdfast *db, const struct holdfast_call *call);
 
-/* Which keys to list: all zero but `size` lists everything, in pages. */
+/* Selects the keys for holdfast_list.  HOLDFAST_RANGE_INIT alone selects all keys. */
 struct holdfast_range {
     size_t size;
     struct holdfast_bytes prefix;
-    struct holdfast_bytes start; /* first key */
-    struct holdfast_bytes end;   /* exclusive upper bound */
-    const char *cursor;          /* from the previous page; NULL: the first page */
-    uint32_t limit;              /* keys in a page; 0: the node's, 1,000 */
+    struct holdfast_bytes start; /* The list includes only keys from `start` on. */
+    struct holdfast_bytes end;   /* The list includes only keys before `end`. */
+    /* The `cursor` of the previous page's result, or NULL for the first page. */
+    const char *cursor;
+    uint32_t limit; /* The most keys in one page.  0 means the node's default, 1,000. */
     bool keys_only;
     bool count_only;
     bool descending;
-    /* One level: keys that have this after the prefix are returned as `prefixes`, cut after it. */
+    /* If set, only one level of a hierarchy is listed, like a directory.  Keys that contain the
+     * delimiter after `prefix` are cut after it, and returned in the result's `prefixes`.  For
+     * example, the delimiter "/" turns "a/1" and "a/2" into the prefix "a/". */
     struct holdfast_bytes delimiter;
-    /* Only keys that match: `*` is any bytes but `/`, `**` any bytes, and a backslash quotes. */
+    /* If set, only keys that match this pattern are listed.  `*` matches any bytes except `/`, `**`
+     * matches any bytes, and a backslash makes the next byte literal. */
     struct holdfast_bytes match;
 };
 #define HOLDFAST_RANGE_INIT                                                                        \
@@ -400,48 +517,66 @@ struct holdfast_range {
             false, false, { NULL, 0 }, { NULL, 0 }                                                 \
     }
 
-/* Returns one page.  A short page need not be the last: check `more`. */
+/* Returns one page of the keys in `range`, in `kvs`.  A page with fewer keys than `limit` need not
+ * be the last, so always check `more`. */
 struct holdfast_result *holdfast_list(struct holdfast *db, const struct holdfast_range *range,
                                       const struct holdfast_call *call);
 
+/* Further arguments that only two types of operation take. */
 struct holdfast_op_extras {
-    const char *min, *max;    /* HOLDFAST_OP_ADD_WITHIN: of the sum, as text; NULL: none */
-    struct holdfast_bytes to; /* HOLDFAST_OP_POP: claims go here, and need `ttl_ms` or `lease` */
+    /* The bounds of the sum for HOLDFAST_OP_ADD_WITHIN, as decimal text.  NULL means no bound. */
+    const char *min, *max;
+    /* If set, HOLDFAST_OP_POP does not delete the item that it takes from the queue.  It creates a
+     * key of the same name under the prefix `to` instead, called a claim, and later pops skip the
+     * item while the claim exists.  The operation needs `ttl_ms` or `lease`, so that the claim
+     * expires. */
+    struct holdfast_bytes to;
 };
 
-/* Programs pass arrays of these, so its size never changes. */
+/* One operation of a batch or a transaction.  Programs pass arrays of this struct, so its size must
+ * never change between versions of the library. */
 struct holdfast_op {
     enum holdfast_op_type type;
     struct holdfast_bytes key;
-    struct holdfast_bytes value; /* set, append: the value; pop: that of the claim.  As text: what
-                                  * an add adds (none: "1"), the limit of a list (none: 1,000) */
-    bool conditional;            /* not with a prefix, nor in a transaction */
+    /* For a set or an append, the value to write.  For an add, the number to add as decimal text
+     * (empty means 1).  For a list, the most keys to return as decimal text (empty means 1,000).
+     * For a pop with `extras->to`, the value of the key that it creates under `to`. */
+    struct holdfast_bytes value;
+    /* If true, the whole batch fails unless the key is at `if_revision`.  A condition is not
+     * allowed on an operation with a prefix or with `extras`, nor in a transaction. */
+    bool conditional;
     union {
         uint64_t if_revision;
-        const struct holdfast_op_extras *extras; /* pop, add within; or NULL */
+        /* Only HOLDFAST_OP_POP and HOLDFAST_OP_ADD_WITHIN use `extras`.  It may be NULL. */
+        const struct holdfast_op_extras *extras;
     };
-    uint64_t ttl_ms; /* as in `holdfast_call`, like the next: for a set, or a key that is created */
+    /* `ttl_ms` and `lease` make the key expire that this operation sets or creates: after `ttl_ms`,
+     * or when the lease with that id ends.  With 0 and NULL, the key never expires. */
+    uint64_t ttl_ms;
     const char *lease;
 };
 
-/* All or nothing, in order, as one entry of the log; gets see the sets before them.  One failed
- * condition applies nothing. */
+/* Applies the operations in order and atomically.  A get sees the writes before it in the batch.
+ * If the condition of one operation fails, none of them is applied. */
 struct holdfast_result *holdfast_batch(struct holdfast *db, const struct holdfast_op *ops,
                                        size_t n_ops, const struct holdfast_call *call);
 
-/* The same with a raw JSON body for POST /batch. */
+/* Like holdfast_batch, but takes the JSON body of POST /batch, which holdfast-api(7) describes. */
 struct holdfast_result *holdfast_batch_json(struct holdfast *db, struct holdfast_bytes json,
                                             const struct holdfast_call *call);
 
-/* ---- the past */
+/* ---- reading, restoring and discarding old values */
 
-/* Selects the changes to read.  With only `size` set, reads all keys' changes, in pages. */
+/* Selects the changes for holdfast_history.  HOLDFAST_HISTORY_INIT alone selects the changes of all
+ * keys. */
 struct holdfast_history {
     size_t size;
-    struct holdfast_bytes key; /* one key; or */
+    /* Set either `key` for one key, or `prefix` for all keys that begin with it. */
+    struct holdfast_bytes key;
     struct holdfast_bytes prefix;
-    const char *cursor; /* from the previous page; NULL: the first page */
-    uint32_t limit;     /* changes in a page; 0: the node's, 1,000 */
+    /* The `cursor` of the previous page's result, or NULL for the first page. */
+    const char *cursor;
+    uint32_t limit; /* The most changes in one page.  0 means the node's default, 1,000. */
     bool keys_only;
 };
 #define HOLDFAST_HISTORY_INIT                                                                      \
@@ -449,48 +584,61 @@ struct holdfast_history {
         sizeof(struct holdfast_history), { NULL, 0 }, { NULL, 0 }, NULL, 0, false                  \
     }
 
-/* Returns one page.  Even an empty page need not be the last: check `more`. */
+/* Returns one page of past puts and deletes in `changes`, newest first.  Even an empty page need
+ * not be the last, so always check `more`. */
 struct holdfast_result *holdfast_history(struct holdfast *db,
                                          const struct holdfast_history *history,
                                          const struct holdfast_call *call);
 
+/* Selects the keys that holdfast_revert restores.  Start with HOLDFAST_REVERT_INIT, and set exactly
+ * one of `key`, `prefix` and `all`. */
 struct holdfast_revert {
     size_t size;
-    struct holdfast_bytes key;    /* one key; or */
-    struct holdfast_bytes prefix; /* not empty; or `all` */
-    const char *to;               /* a WHEN */
-    bool dry_run;                 /* only report what it would do */
-    uint64_t if_unchanged_since;  /* CONDITION_FAILED if the keys changed after this revision, such
-                                   * as a dry run's; 0: no condition */
-    bool all;                     /* every key, instead of `key` or `prefix` */
+    struct holdfast_bytes key;
+    struct holdfast_bytes prefix; /* An empty prefix is refused.  Use `all` to restore every key. */
+    /* The point in the past to restore: a revision ("4711"), a time ("2026-12-25T09:30:00Z") or an
+     * age ("15m"). */
+    const char *to;
+    bool dry_run; /* If true, the result reports what would change, and nothing is written. */
+    /* If not 0, the revert fails with HOLDFAST_CONDITION_FAILED if one of the keys changed after
+     * this revision.  Pass the `revision` of a dry run to apply exactly what the dry run
+     * reported. */
+    uint64_t if_unchanged_since;
+    bool all; /* If true, every key in the store is restored. */
 };
 #define HOLDFAST_REVERT_INIT                                                                       \
     {                                                                                              \
         sizeof(struct holdfast_revert), { NULL, 0 }, { NULL, 0 }, NULL, false, 0, false            \
     }
 
-/* Restores the keys' earlier values atomically, as one new revision. */
+/* Restores keys to their values at an earlier revision, and deletes those that did not exist yet.
+ * All changes are made atomically, as one new revision.  The result's `reverted` reports them. */
 struct holdfast_result *holdfast_revert(struct holdfast *db, const struct holdfast_revert *revert,
                                         const struct holdfast_call *call);
 
-/* Forgets the values that were replaced or deleted up to `to`, a WHEN.  That cannot be undone. */
+/* Discards the old values that were replaced or deleted up to `to`, which is a revision ("4711"), a
+ * time, an age ("15m") or "now".  This cannot be undone.  With `dry_run`, the result only reports
+ * what would be discarded. */
 struct holdfast_result *holdfast_compact(struct holdfast *db, const char *to, bool dry_run,
                                          const struct holdfast_call *call);
 
 /* ---- transactions */
 
-/* What a comparison looks at.  An absent key has the revisions and the version 0, and no value:
- * every comparison with its value fails. */
+/* The property of a key that a transaction's comparison tests.  For an absent key, both revisions
+ * and the version count as 0, and every comparison of its value fails. */
 enum holdfast_aspect {
-    HOLDFAST_IS_PRESENT, /* the key exists */
+    HOLDFAST_IS_PRESENT,
     HOLDFAST_IS_ABSENT,
-    HOLDFAST_HAS_VALUE, /* compared as bytes */
+    HOLDFAST_HAS_VALUE, /* Compares the key's value byte by byte. */
     HOLDFAST_HAS_REVISION,
     HOLDFAST_HAS_CREATE_REVISION,
     HOLDFAST_HAS_VERSION,
-    HOLDFAST_IS_UNLEASED, /* it is absent, or has neither a lease nor a time to live */
-    HOLDFAST_HAS_NUMBER,  /* its value as an integer; 0 if it is absent */
-    HOLDFAST_HAS_COUNT,   /* of the keys with a prefix; needs `is_prefix` */
+    /* Holds if the key is absent, or has neither a lease nor a time to live. */
+    HOLDFAST_IS_UNLEASED,
+    /* Compares the key's value as a decimal integer.  An absent key counts as 0. */
+    HOLDFAST_HAS_NUMBER,
+    /* Compares the number of keys that have a prefix.  `is_prefix` must be true. */
+    HOLDFAST_HAS_COUNT,
 };
 
 enum holdfast_relation {
@@ -504,18 +652,23 @@ enum holdfast_relation {
 
 struct holdfast_comparison {
     struct holdfast_bytes key;
-    bool is_prefix; /* must hold for every key with this prefix; true if there are none */
+    /* If true, `key` is a prefix, and the comparison must hold for every key with that prefix.  It
+     * also holds if there is no such key. */
+    bool is_prefix;
     enum holdfast_aspect aspect;
     enum holdfast_relation relation;
-    struct holdfast_bytes value; /* with HOLDFAST_HAS_VALUE; */
-    uint64_t number;             /* with the others; for HOLDFAST_HAS_NUMBER, an int64_t */
+    struct holdfast_bytes value; /* The operand for HOLDFAST_HAS_VALUE. */
+    /* The operand for a revision, version, count or number.  For HOLDFAST_HAS_NUMBER, it is read as
+     * an int64_t. */
+    uint64_t number;
 };
 
 struct holdfast_txn {
     size_t size;
     const struct holdfast_comparison *comparisons;
     size_t n_comparisons;
-    const struct holdfast_op *then_ops, *else_ops; /* without conditions */
+    /* The operations of a transaction must not set `conditional`.  Use `comparisons` instead. */
+    const struct holdfast_op *then_ops, *else_ops;
     size_t n_then, n_else;
 };
 #define HOLDFAST_TXN_INIT                                                                          \
@@ -523,117 +676,162 @@ struct holdfast_txn {
         sizeof(struct holdfast_txn), NULL, 0, NULL, NULL, 0, 0                                     \
     }
 
-/* If all comparisons hold, the operations of `then_ops` are applied, else those of `else_ops`,
- * atomically and as one entry of the log.  `succeeded` in the result says which; a failed
- * comparison is not an error. */
+/* Applies `then_ops` if all comparisons hold, and `else_ops` otherwise.  Comparing and applying are
+ * one atomic step.  A comparison that does not hold is not an error: `succeeded` in the result
+ * tells which branch was applied. */
 struct holdfast_result *holdfast_txn(struct holdfast *db, const struct holdfast_txn *txn,
                                      const struct holdfast_call *call);
 
-/* The same with a raw JSON body for POST /txn. */
+/* Like holdfast_txn, but takes the JSON body of POST /txn, which holdfast-api(7) describes. */
 struct holdfast_result *holdfast_txn_json(struct holdfast *db, struct holdfast_bytes json,
                                           const struct holdfast_call *call);
 
-/* ---- the node and the cluster */
+/* ---- information about nodes, and other requests */
 
+/* Returns the Raft state and counters of one node in `status`.  Set `call->node` to choose the
+ * node. */
 struct holdfast_result *holdfast_status(struct holdfast *db, const struct holdfast_call *call);
+/* Returns the cluster's `members`.  The handle learns their addresses, unless it was opened with
+ * `only_endpoints`. */
 struct holdfast_result *holdfast_info(struct holdfast *db, const struct holdfast_call *call);
 
-/* The largest prefixes under `prefix`, from the key `start` on; both may be empty.  The response of
- * GET /usage is in `json`. */
+/* Finds the prefixes under `prefix` that have the most bytes and the most keys, counting from the
+ * key `start` on.  Both arguments may be empty.  The result's `json` has the response of GET
+ * /usage. */
 struct holdfast_result *holdfast_usage(struct holdfast *db, struct holdfast_bytes prefix,
                                        struct holdfast_bytes start,
                                        const struct holdfast_call *call);
 
-/* GET of any other document, "/stats", "/health", "/version": the text is in `json`. */
+/* Sends a GET for any other path of holdfast-api(7), such as "/stats", "/health" or "/version".
+ * The result's `json` has the body of the response, even if that reports an error. */
 struct holdfast_result *holdfast_document(struct holdfast *db, const char *path,
                                           const struct holdfast_call *call);
 
-/* Any other request of holdfast-api(7) that changes something: POST, PUT or DELETE, with a JSON
- * body or without one (NULL data).  The text of the answer is in `json`. */
+/* Sends any other request of holdfast-api(7) that changes something.  `method` is "POST", "PUT" or
+ * "DELETE".  If `json.data` is NULL, the request has no body.  The result's `json` has the body of
+ * the response. */
 struct holdfast_result *holdfast_request(struct holdfast *db, const char *method, const char *path,
                                          struct holdfast_bytes json,
                                          const struct holdfast_call *call);
 
-/* ---- leases and locks that renew themselves, each on two threads of its own */
+/* ---- leases and locks */
 
+/* A lease is a timer in the cluster.  When it expires or is revoked, the keys that are bound to it
+ * are deleted.  The library starts two threads for each open lease: one renews it, and one reports
+ * its loss. */
 struct holdfast_lease;
 
-/* For the defaults, pass NULL or zero everything but `size`. */
+/* The options of holdfast_lease_open and holdfast_lock.  Start with HOLDFAST_LEASE_OPTIONS_INIT, or
+ * pass NULL for the defaults. */
 struct holdfast_lease_options {
     size_t size;
-    uint64_t ttl_ms;             /* 1 s to 9,000,000,000 s; 0: 15,000 */
-    uint64_t wait_ms;            /* lock: how long to wait in the queue; below 100: not at all */
-    struct holdfast_bytes value; /* lock: the holder's name, shown to other clients */
-    /* Called at most once, on a thread of the lease; renewals end with it.  `revoked`: the lease is
-     * gone, or the lock's key.  Otherwise renewals have failed, and at most a quarter of `ttl_ms`
-     * is left.  It must not close the lease.  May be NULL. */
+    /* How long the lease lasts without a renewal, from 1 s to 9,000,000,000 s.  0 means 15 s. */
+    uint64_t ttl_ms;
+    /* How long holdfast_lock waits if another client holds the lock, or HOLDFAST_WAIT_FOREVER.
+     * With less than 100 ms, it does not wait at all. */
+    uint64_t wait_ms;
+    struct holdfast_bytes value; /* For a lock, the name that other clients see as its holder. */
+    /* Called at most once, on a thread of the library, when the lease is lost.  Renewals end then.
+     * `revoked` is true if the lease has ended or the lock's key is gone.  It is false if renewals
+     * have failed, and at most a quarter of `ttl_ms` is left to stop work.  The callback must not
+     * close the lease.  It may be NULL. */
     void (*lost)(void *arg, bool revoked);
     void *arg;
-    /* lock: polled on the calling thread, about once a second and after a signal.  True: leave the
-     * queue, and return CANCELLED.  It must stay true.  May be NULL. */
+    /* While holdfast_lock waits, it calls this function on the caller's thread, about once a second
+     * and after a signal.  If the function returns true, holdfast_lock stops waiting and returns
+     * HOLDFAST_CANCELLED.  From then on, the function must keep returning true.  It may be NULL. */
     bool (*cancelled)(void *arg);
-    /* holdfast_lock calls it, on the caller's thread, whenever all nodes have failed and it tries
-     * them again.  May be NULL. */
+    /* holdfast_lock calls this function, on the caller's thread, whenever all nodes have failed and
+     * it is about to try them again.  `why` is the error message.  The function may be NULL. */
     void (*retrying)(void *arg, const char *why);
 };
 #define HOLDFAST_LEASE_OPTIONS_INIT                                                                \
     { sizeof(struct holdfast_lease_options), 0, 0, { NULL, 0 }, NULL, NULL, NULL, NULL }
 #define HOLDFAST_WAIT_FOREVER UINT64_MAX
 
-/* *out is NULL unless the result is OK.  Close all leases before their handle. */
+/* Gets a new lease from the cluster, and renews it in the background until holdfast_lease_close.
+ * On failure, *out is NULL.  Close all leases before you close their handle. */
 struct holdfast_result *holdfast_lease_open(struct holdfast *db,
                                             const struct holdfast_lease_options *options,
                                             struct holdfast_lease **out);
-/* The same for a lease that holds this lock.  CONDITION_FAILED: another client has it. */
+/* Acquires the lock `name` with a new lease, which is renewed in the background until
+ * holdfast_lease_close.  Fails with HOLDFAST_CONDITION_FAILED if another client still holds the
+ * lock after `wait_ms`.  On failure, *out is NULL. */
 struct holdfast_result *holdfast_lock(struct holdfast *db, struct holdfast_bytes name,
                                       const struct holdfast_lease_options *options,
                                       struct holdfast_lease **out);
-/* Revokes the lease, which deletes its keys and releases its lock.  Frees it even if that fails;
- * it then expires.  `lost` is not called after this has returned. */
+/* Revokes the lease, which deletes its keys and releases its lock, and frees `lease`.  If revoking
+ * fails, `lease` is still freed, and the lease expires by itself.  The `lost` callback is not
+ * called after this function has returned. */
 struct holdfast_result *holdfast_lease_close(struct holdfast_lease *lease);
 
-const char *holdfast_lease_id(const struct holdfast_lease *lease);  /* for `holdfast_call.lease` */
-const char *holdfast_lease_key(const struct holdfast_lease *lease); /* a lock's; else NULL */
-uint64_t holdfast_lease_token(const struct holdfast_lease *lease);  /* a lock's fencing token */
-/* The lease lasts at least this much longer; 0: it may have expired. */
+/* Returns the id that binds a key to the lease when a put passes it as `holdfast_call.lease`. */
+const char *holdfast_lease_id(const struct holdfast_lease *lease);
+/* Returns the key that represents the lock in the store, or NULL if the lease holds no lock. */
+const char *holdfast_lease_key(const struct holdfast_lease *lease);
+/* Returns the lock's fencing token, a number that is higher for each later holder.  Pass it to the
+ * resource that the lock protects, so that the resource can refuse an earlier holder. */
+uint64_t holdfast_lease_token(const struct holdfast_lease *lease);
+/* Returns how long the lease is certain to last from now, or 0 if it may have expired. */
 uint64_t holdfast_lease_left_ms(struct holdfast_lease *lease);
 
-/* ---- watching */
+/* ---- watching keys for changes */
 
 struct holdfast_event {
-    bool deleted;          /* else the key was created or replaced */
-    struct holdfast_kv kv; /* only the key, if it was deleted */
-    bool has_previous;     /* with `previous`: there was a value, and it was kept */
+    bool deleted; /* True if the key was deleted, and false if it was created or replaced. */
+    struct holdfast_kv kv; /* For a delete, only `kv.key` and `kv.revision` are set. */
+    /* True if `previous` has the value from before this event.  It is false if the watch did not
+     * ask for previous values, the key is new, or the node no longer has the old value. */
+    bool has_previous;
     struct holdfast_bytes previous;
 };
 
-/* All changes of one revision; without events, a progress notification. */
+/* The events of one revision, as a watch delivers them.  A change without events is a heartbeat: it
+ * says that everything up to `revision` has been delivered. */
 struct holdfast_change {
     uint64_t revision;
     const struct holdfast_event *events;
     size_t n_events;
-    bool initial;               /* with `initial`: the keys that existed at this revision */
-    bool synced;                /* the initial keys are complete; changes follow */
-    struct holdfast_bytes json; /* as the node wrote it, in one line */
-    uint64_t timeline;          /* of `revision`; 0 until `synced` */
+    /* True if the events are not changes, but keys that existed when the watch began.  Only a watch
+     * that sets `initial` gets those. */
+    bool initial;
+    /* True if this notification ends the keys that `holdfast_watch.initial` asked for.  Real
+     * changes follow. */
+    bool synced;
+    /* This notification as one line of JSON, in the format of GET /watch. */
+    struct holdfast_bytes json;
+    /* Identifies the history that `revision` belongs to.  A cluster that is rebuilt empty issues
+     * the same revisions again, but with another timeline.  Keep it to resume the watch later.  It
+     * is 0 while the watch still delivers the keys that existed at its start. */
+    uint64_t timeline;
 };
 
-/* All zero but `size` and `changed` watches all keys from now on. */
+/* The arguments of holdfast_watch.  HOLDFAST_WATCH_INIT with only `changed` set watches all keys
+ * from now on. */
 struct holdfast_watch {
     size_t size;
-    struct holdfast_bytes key;                /* one key; or */
-    struct holdfast_bytes prefix, start, end; /* a range, as in `holdfast_range` */
-    uint64_t from_revision; /* the first revision whose changes are wanted; 0: the next */
-    bool initial;           /* deliver the existing keys first */
-    bool previous;          /* with the values that were replaced */
-    uint32_t heartbeat_ms;  /* the longest time without a call of `changed`; 0: 15,000; at most
-                             * 30,000 */
-    /* Called by holdfast_watch, in order.  The data is valid until it returns.  False: stop
-     * watching. */
+    struct holdfast_bytes key; /* To watch one key, set `key`. */
+    /* To watch many keys, set a `prefix`, or the bounds `start` (inclusive) and `end`
+     * (exclusive). */
+    struct holdfast_bytes prefix, start, end;
+    /* The first revision whose changes are delivered.  0 means the store's next revision. */
+    uint64_t from_revision;
+    bool initial;  /* If true, the existing keys are delivered before any change. */
+    bool previous; /* If true, each event also has the value that it replaced. */
+    /* If nothing changes for this long, `changed` is called without events.  0 means 15 s, and the
+     * maximum is 30 s. */
+    uint32_t heartbeat_ms;
+    /* holdfast_watch calls this function for each revision, in order, on the caller's thread.
+     * `change` is valid only until the function returns.  Return false to end the watch. */
     bool (*changed)(void *arg, const struct holdfast_change *change);
     void *arg;
-    uint64_t timeline;           /* with `from_revision`: that of the last change; 0: not known */
-    struct holdfast_bytes match; /* as in `holdfast_range` */
+    /* When you resume a watch with `from_revision`, pass the `timeline` of the last change that you
+     * received.  The node can then detect that the cluster was rebuilt and its revisions mean other
+     * writes.  0 skips that check. */
+    uint64_t timeline;
+    /* If set, only keys that match this pattern are watched.  `*` matches any bytes except `/`, and
+     * `**` matches any bytes. */
+    struct holdfast_bytes match;
 };
 #define HOLDFAST_WATCH_INIT                                                                        \
     {                                                                                              \
@@ -641,56 +839,69 @@ struct holdfast_watch {
             false, false, 0, NULL, NULL, 0, { NULL, 0 }                                            \
     }
 
-/* Returns OK when `changed` returns false, or an error when no node can continue the watch.  If a
- * connection breaks, the watch resumes on another node with no change lost or repeated.  (Initial
- * keys are repeated if it breaks before `synced`.)  The result's `revision` is the last one
- * delivered completely: to resume later, pass the next, and the `timeline`.  HOLDFAST_COMPACTED:
- * the changes are gone, or the cluster was restored or rebuilt; begin again with `initial`.  The
- * timeout applies to each search for a node. */
+/* Calls `watch->changed` for each change, and blocks until that callback returns false
+ * (HOLDFAST_OK) or no node can continue the watch (an error).  The call's timeout limits each
+ * search for a node, not the watch.
+ *
+ * If a connection breaks, the watch resumes on another node, and no change is lost or repeated.
+ * Only the existing keys of `watch->initial` are delivered again, if the connection breaks before
+ * they are complete.
+ *
+ * The result's `revision` is the last revision that was delivered completely.  To resume later,
+ * pass that revision plus 1 as `from_revision`, with the `timeline` of the last change.
+ * HOLDFAST_COMPACTED means that the changes are no longer kept, or that the cluster was restored or
+ * rebuilt.  In that case, start a new watch with `initial`. */
 struct holdfast_result *holdfast_watch(struct holdfast *db, const struct holdfast_watch *watch,
                                        const struct holdfast_call *call);
 
-/* ---- copies of all data */
+/* ---- backups and maintenance */
 
+/* Describes a snapshot, a copy of all data that serves as a backup. */
 struct holdfast_snapshot {
-    uint64_t size;     /* bytes */
-    uint64_t checksum; /* XXH3, 64 bits, seed 0, of all of them */
+    uint64_t size;     /* The size of the download in bytes. */
+    uint64_t checksum; /* The 64-bit XXH3 hash, with seed 0, of all downloaded bytes. */
     uint64_t index, term, revision, keys;
-    uint64_t digest;  /* as in `holdfast_status.digest` */
-    const char *node; /* the node that sends it */
+    /* A checksum of the stored data.  It equals the `digest` that holdfast_status reports at the
+     * same applied index. */
+    uint64_t digest;
+    const char *node; /* The base URL of the node that sends the snapshot. */
 };
 
-/* Receives a snapshot.  `begin` is called before the first byte, and again if the library restarts
- * with another node: discard the earlier data then.  If either callback returns false, the call
- * ends with BAD_ARGUMENT. */
+/* The callbacks that receive a snapshot.  `begin` is called before the first byte, and `data` for
+ * each piece.  If the library starts over with another node, it calls `begin` again, which must
+ * then discard the earlier data.  If either callback returns false, the call ends with
+ * HOLDFAST_BAD_ARGUMENT. */
 struct holdfast_sink {
-    size_t size; /* of this struct */
+    size_t size; /* Set this to sizeof(struct holdfast_sink). */
     bool (*begin)(void *arg, const struct holdfast_snapshot *snapshot);
     bool (*data)(void *arg, const void *data, size_t size);
     void *arg;
 };
 
-/* Downloads a consistent copy of the state, a backup, from any node.  OK: all `size` bytes
- * arrived; the caller verifies the checksum.  The timeout applies to finding a node; the transfer
- * times out only after a minute without data, or the timeout if that is longer. */
+/* Downloads a consistent copy of all data from any node, and passes it to `sink`.  HOLDFAST_OK
+ * means that all bytes arrived, but the caller must verify their checksum.  The call's timeout
+ * limits the search for a node.  The transfer itself fails only after a minute without data, or
+ * after the timeout without data if that is longer. */
 struct holdfast_result *holdfast_get_snapshot(struct holdfast *db, const struct holdfast_sink *sink,
                                               const struct holdfast_call *call);
 
-/* Reports that a backup was verified and stored.  The cluster records the time, for monitoring. */
+/* Reports to the cluster that a backup was verified and stored.  The cluster records the time, so
+ * that monitoring can show the age of the last backup. */
 struct holdfast_result *holdfast_backup_verified(struct holdfast *db,
                                                  const struct holdfast_call *call);
 
-/* Shrinks the files of the node `call->node`, which is required.  The sizes are in `json`.  Without
- * a timeout in `call` it may take an hour. */
+/* Shrinks the files of one node, which `call->node` must name.  The result's `json` has their sizes
+ * before and after.  If `call` sets no timeout, the timeout is one hour. */
 struct holdfast_result *holdfast_defrag(struct holdfast *db, const struct holdfast_call *call);
 
-/* The base URLs that the handle knows, endpoints first.  Returns how many there are. */
+/* Copies the base URLs of up to `max` known nodes to `urls`, starting with the endpoints that the
+ * handle was opened with.  Returns the number of known nodes, which may exceed `max`. */
 size_t holdfast_nodes(struct holdfast *db, char (*urls)[HOLDFAST_URL_MAX], size_t max);
 
-/* "0.1.0" */
+/* Returns the version of libholdfast, such as "0.1.0". */
 const char *holdfast_library_version(void);
 
-/* libcurl's runtime version: "7.88.1". */
+/* Returns the version of the libcurl that is loaded, such as "7.88.1". */
 const char *holdfast_curl_version(void);
 
 #ifdef __cplusplus

@@ -1,5 +1,5 @@
-/* buffer.c - a growable buffer, and the encodings that requests are written in: percent, JSON
- * strings, base64. */
+/* buffer.c - a growable buffer, and the encodings in which the library writes requests into it:
+ * percent-encoding for URLs, and JSON strings or base64 for bodies. */
 #include "internal.h"
 
 #include <holdfast/base64.h>
@@ -18,7 +18,8 @@ void buffer_free(struct buffer *buffer)
     memset(buffer, 0, sizeof(*buffer));
 }
 
-/* Reserves `size` more bytes and a NUL. */
+/* Makes room for `size` more bytes and a final NUL.  Returns false if this or an earlier allocation
+ * has failed. */
 static bool buffer_reserve(struct buffer *buffer, size_t size)
 {
     if (buffer->failed)
@@ -110,7 +111,8 @@ void param_optional(struct buffer *target, const char *name, struct holdfast_byt
 
 /* ---- JSON */
 
-/* True for valid UTF-8 without NUL: what a JSON string carries unchanged. */
+/* Returns true if a JSON string can carry the bytes unchanged: they must be valid UTF-8 without a
+ * NUL. */
 static bool is_text(struct holdfast_bytes bytes)
 {
     return bytes.size == 0 ||

@@ -1,4 +1,5 @@
-/* clock.c - the clock for deadlines and retries. */
+/* clock.c - the library's clock for deadlines, retries and leases.  The library does not link
+ * src/base, so it has a clock of its own. */
 #include "internal.h"
 
 #include <time.h>
@@ -10,6 +11,8 @@
 uint64_t monotonic_ms(void)
 {
     struct timespec now;
-    clock_gettime(CLOCK_BOOTTIME, &now); /* leases also expire while the machine is suspended */
+    /* CLOCK_BOOTTIME keeps running while this machine is suspended.  A lease expires in the cluster
+     * during that time, so our clock must count it too. */
+    clock_gettime(CLOCK_BOOTTIME, &now);
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }

@@ -1,4 +1,6 @@
-/* curl_handles.c - creates and frees the libcurl handles of a connection. */
+/* curl_handles.c - creates and frees the libcurl handles of a connection.  Forks are held off
+ * meanwhile, because libcurl may take locks of the TLS library that a child would inherit
+ * locked. */
 #include "internal.h"
 
 #include <stdlib.h>

@@ -1,9 +1,9 @@
-/* exchange.c - one HTTP exchange with one node, and exactly how far it got.
+/* exchange.c - sends one HTTP request to one node, and reports exactly how far the request got.
  *
- * libcurl automatically retries a request, even a write, when a reused connection breaks
- * before the response.  For a store that is forbidden: the first copy may have been applied.  So
- * the callback that curl runs before each send allows only the first, and
- * "nothing left this machine" is reported only if the callback never ran. */
+ * When a reused connection breaks before the response, libcurl silently sends the request again,
+ * even a write.  We must prevent that, because the first copy may have been applied.  So on_send,
+ * which libcurl calls before each transmission, allows only the first one.  The request counts as
+ * not sent only if on_send never ran. */
 #include "internal.h"
 
 #include <holdfast/arithmetic.h>
@@ -14,6 +14,7 @@
 #include <string.h>
 #include <strings.h>
 
+/* The state that libcurl's callbacks share during one exchange. */
 struct sending {
     struct exchange *exchange;
     const struct connection *connection;
@@ -21,9 +22,11 @@ struct sending {
     const struct cancel *cancel;
     const struct holdfast_sink *sink;
     size_t answer_max;
-    unsigned times; /* requests that curl began to send */
+    unsigned times; /* How many times libcurl was about to send the request. */
     bool too_big;
-    bool needs_lookup; /* there is no open connection to reuse */
+    /* True if libcurl wanted to resolve the host name, because it had no open connection to
+     * reuse. */
+    bool needs_lookup;
 };
 
 static int on_send(void *arg, char *remote_ip, char *local_ip, int remote_port, int local_port)
@@ -37,7 +40,7 @@ static int on_lookup(void *resolver, void *reserved, void *arg)
 {
     (void)resolver, (void)reserved;
     ((struct sending *)arg)->needs_lookup = true;
-    return 1; /* ends the transfer */
+    return 1; /* A result other than 0 makes libcurl abort the transfer. */
 }
 
 static bool is_inherited(const struct sending *sending)
@@ -45,7 +48,8 @@ static bool is_inherited(const struct sending *sending)
     return fork_is_inherited(sending->connection->generation);
 }
 
-/* Only a 200 goes to the sink; errors are read as usual. */
+/* Returns true if the body goes to the application's callbacks in `sink`.  Only a 200 response
+ * does.  The body of an error is collected in memory, so that it can be parsed. */
 static bool is_for_sink(const struct sending *sending)
 {
     long status = 0;
@@ -84,7 +88,8 @@ static size_t on_body(char *data, size_t size, size_t n, void *arg)
     return body->failed ? 0 : bytes;
 }
 
-/* The value of header `name` as text if `line` is that header, else false. */
+/* If the header line `line` has the name `name`, copies its trimmed value to `out` and returns
+ * true.  Returns false for another header, or if the value does not fit. */
 static bool header_value(const char *line, size_t size, const char *name, char *out,
                          size_t out_size)
 {
@@ -137,7 +142,8 @@ static size_t on_header(char *line, size_t size, size_t n, void *arg)
         unsigned long seconds = strtoul(text, NULL, 10);
         exchange->retry_after_ms = seconds > 3600 ? 3600 * 1000u : (uint32_t)seconds * 1000u;
     } else if (header_value(line, bytes, "Location", text, sizeof(text))) {
-        /* A redirect may change only the node, never the request. */
+        /* Keep only the scheme, host and port.  A redirect may send us to another node, but must
+         * never change the path or the query of the request. */
         char *authority = strstr(text, "://");
         size_t length = authority == NULL
                             ? SIZE_MAX
@@ -182,18 +188,20 @@ static struct curl_slist *make_headers(struct holdfast *db, const struct request
     return list;
 }
 
-/* False if curl could not copy the URL. */
+/* Sets libcurl's options for one request.  Returns false if libcurl could not copy the method or
+ * the URL. */
 static bool set_options(CURL *curl, const struct request *request, const char *url,
                         struct curl_slist *headers, struct sending *sending)
 {
-    curl_easy_reset(curl); /* keeps the open connections */
+    curl_easy_reset(curl); /* Resetting the options does not close the open connections. */
 #if LIBCURL_VERSION_NUM >= 0x075500
     curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "http,https");
 #else
     curl_easy_setopt(curl, CURLOPT_PROTOCOLS, (long)(CURLPROTO_HTTP | CURLPROTO_HTTPS));
 #endif
     curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
-    curl_easy_setopt(curl, CURLOPT_PATH_AS_IS, 1L); /* a key may be ".." */
+    /* libcurl must not normalize the path, because a key may be "..". */
+    curl_easy_setopt(curl, CURLOPT_PATH_AS_IS, 1L);
     curl_easy_setopt(curl, CURLOPT_FOLLOWLOCATION, 0L);
     curl_easy_setopt(curl, CURLOPT_PROXY, "");
     curl_easy_setopt(curl, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
@@ -226,7 +234,8 @@ static enum exchange_end classify_end(CURLcode code, const struct sending *sendi
     return code == CURLE_OUT_OF_MEMORY ? EXCHANGE_NO_MEMORY : EXCHANGE_NOT_SENT;
 }
 
-/* Determines the outcome after curl returns. */
+/* Fills `out` after libcurl has returned `code`.  Above all, it records whether the request may
+ * have reached the node. */
 static void record_outcome(const struct holdfast *db, const char *node, CURLcode code,
                            const struct sending *sending, struct exchange *out)
 {
@@ -249,7 +258,9 @@ static CURLcode transfer(struct sending *sending)
     return fork_perform(sending->connection->multi, sending->curl, sending->cancel);
 }
 
-/* A name is looked up only for a new connection, and anew each time. */
+/* Runs the transfer, and looks up the node's host name ourselves instead of through libcurl
+ * (resolve.c says why).  The first try succeeds only over an open connection: on_lookup aborts it
+ * if libcurl needs an address.  We then resolve the name, and try again with the addresses. */
 static CURLcode perform(const char *node, struct sending *sending)
 {
     struct exchange *out = sending->exchange;
@@ -261,7 +272,9 @@ static CURLcode perform(const char *node, struct sending *sending)
     curl_easy_setopt(curl, CURLOPT_RESOLVER_START_FUNCTION, on_lookup);
     curl_easy_setopt(curl, CURLOPT_RESOLVER_START_DATA, sending);
     CURLcode code = forget != NULL ? transfer(sending) : CURLE_OUT_OF_MEMORY;
-    if (sending->needs_lookup && sending->times > 0) { /* curl wanted to send it again */
+    /* A reused connection broke after the request was sent, and libcurl wanted a new connection to
+     * send it again.  The request must not be repeated here. */
+    if (sending->needs_lookup && sending->times > 0) {
         snprintf(out->error, sizeof(out->error), "connection closed");
     } else if (sending->needs_lookup) {
         uint64_t began_ms = monotonic_ms();
@@ -296,13 +309,16 @@ void exchange_run(struct holdfast *db, struct connection *connection, const stru
     out->snapshot.node = node;
     buffer_format(&url, "%s", node);
     buffer_text(&url, request->target);
-    /* The node times out slightly before we do, so that its response still arrives. */
+    /* Ask the node to time out slightly before we do, so that its response still arrives in
+     * time. */
     uint64_t margin_ms = max_u64(timeout_ms / 10, min_u64(timeout_ms / 2, MARGIN_MIN_MS));
     uint32_t node_ms = timeout_ms - (uint32_t)margin_ms;
     if (request->takes_timeout)
         buffer_format(&url, "%ctimeout=%ums", strchr(request->target, '?') == NULL ? '?' : '&',
                       node_ms);
-    if (request->key != NULL) /* every write takes a timeout */
+    /* Only writes have an idempotency key, and each write got ?timeout= above.  So the query has
+     * begun, and `&` is right. */
+    if (request->key != NULL)
         buffer_format(&url, "&idempotency_window=%us", request->key->window_s);
     if (headers != NULL && !url.failed && set_options(curl, request, url.data, headers, &sending)) {
         curl_easy_setopt(curl, CURLOPT_USERAGENT, db->user_agent);
@@ -311,14 +327,17 @@ void exchange_run(struct holdfast *db, struct connection *connection, const stru
             curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)timeout_ms);
         } else {
             curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 1L);
-            long wait_s = timeout_ms / 1000; /* a backup may have to wait for its turn */
+            /* A download or a watch has no total timeout, and fails only after a long silence.  A
+             * node may be silent for the call's whole timeout while it serves other backups
+             * first. */
+            long wait_s = timeout_ms / 1000;
             curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME,
                              wait_s > SILENCE_MAX_S ? wait_s : SILENCE_MAX_S);
         }
         curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT_MS, (long)connect_ms);
         record_outcome(db, node, perform(node, &sending), &sending, out);
         connection->used_ms = monotonic_ms();
-        /* A later call must not see this call's data. */
+        /* The options point to this call's stack.  Clear them before the connection is reused. */
         curl_easy_reset(curl);
     }
     curl_slist_free_all(headers);

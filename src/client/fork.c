@@ -1,12 +1,14 @@
 /* fork.c - keeps the library usable in the child of a fork, and harmless to the parent.
  *
  * fork(2) copies only the calling thread, so a lock that another thread holds would stay locked in
- * the child.  A fork therefore waits until no thread holds a handle's lock or runs in libcurl,
- * whose TLS library has locks of its own.  Threads wait for the network outside libcurl.
+ * the child.  A fork therefore waits until no thread holds a handle's lock or runs inside libcurl,
+ * whose TLS library has locks of its own.  That wait is short, because threads let forks proceed
+ * while they wait for the network.
  *
- * The child abandons the parent's connections: libcurl would end their TLS sessions if it freed
- * them.  Their descriptors are pointed at unconnected sockets, so the child can neither use a
- * connection nor keep it open, and a call in progress cannot hit a reused number. */
+ * The child never frees the parent's connections, because libcurl would then end their TLS sessions
+ * for the parent too.  Instead, the child replaces each of their descriptors by an unconnected
+ * socket.  So it can neither use a connection nor keep it open.  The descriptor's number stays
+ * taken, so a call in progress cannot write to an unrelated file. */
 #include "internal.h"
 
 #include <holdfast/tcp.h>
@@ -15,17 +17,25 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-enum { POLL_MS = 1000 }; /* the longest wait before `cancel` is asked again */
+/* A waiting transfer checks at least this often whether it was cancelled. */
+enum { POLL_MS = 1000 };
 
-/* A fork holds `gate` while it waits for `in_curl`, so that new readers cannot starve it. */
+/* Threads hold the read lock of `in_curl` while they are inside libcurl, and a fork takes the write
+ * lock.  The fork holds `gate` while it waits, so that new readers cannot starve it. */
 static pthread_mutex_t gate = PTHREAD_MUTEX_INITIALIZER;
 static pthread_rwlock_t in_curl = PTHREAD_RWLOCK_INITIALIZER;
-static unsigned generation;          /* written only in a child that still has one thread */
-static struct connection *abandoned; /* keeps them reachable for leak checkers */
+/* Counts the forks that led to this process.  It needs no lock, because only a new child changes
+ * it, while that child has just one thread. */
+static unsigned generation;
+/* The parent's idle connections, which a child must not free.  This list keeps them reachable, so
+ * that leak checkers do not report them. */
+static struct connection *abandoned;
 
-static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* for the next two */
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* Protects `handles` and `sockets`. */
 static struct holdfast *handles;
-static struct buffer sockets; /* a byte for each descriptor: whether it is one of our sockets */
+/* Has one byte for each file descriptor, which is 1 if the descriptor is a socket of this
+ * library. */
+static struct buffer sockets;
 
 static void before_fork(void)
 {
@@ -50,10 +60,11 @@ static void in_parent(void)
     pthread_rwlock_unlock(&in_curl);
 }
 
-/* The child has one thread, so no exec can come between the calls. */
+/* Replaces the socket `fd` by an unconnected one.  Setting FD_CLOEXEC late is safe: the new child
+ * has only this thread, so no exec can happen in between. */
 static void disconnect(int fd)
 {
-    close(fd); /* first, in case the process has no descriptor to spare */
+    close(fd); /* Close first, in case the process has no free descriptor for the new socket. */
     int dead = socket(AF_UNIX, SOCK_DGRAM, 0);
     if (dead >= 0 && dead != fd) {
         dup2(dead, fd);
@@ -75,10 +86,13 @@ static void in_child(void)
             db->idle = idle->next;
             idle->next = abandoned;
         }
-        db->n_idle = db->n_done = 0; /* the parent acknowledges its own idempotency keys */
+        /* Also drop the finished idempotency keys in `done`: the parent reports those to the
+         * cluster. */
+        db->n_idle = db->n_done = 0;
     }
     unlock_handles();
-    /* Unlocking would need the thread id that locked it. */
+    /* Initialize the lock again instead of unlocking it.  Only the thread that took a write lock
+     * may release it, and this thread has a new id in the child. */
     in_curl = (pthread_rwlock_t)PTHREAD_RWLOCK_INITIALIZER;
 }
 
@@ -122,7 +136,8 @@ void fork_remove_handle(struct holdfast *db)
     pthread_mutex_unlock(&lock);
 }
 
-/* False: out of memory. */
+/* Records whether `fd` is a socket of this library.  When `ours` is true, returns false if memory
+ * ran out. */
 static bool mark_socket(int fd, bool ours)
 {
     pthread_mutex_lock(&lock);

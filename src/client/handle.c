@@ -13,7 +13,9 @@ static bool handles_forks;
 
 static void init_curl(void)
 {
-    handles_forks = handles_forks || fork_init(); /* a fork meanwhile makes the child start again */
+    /* If the process forks while pthread_once runs this function, the child runs it again.  The
+     * fork handlers must then not be registered twice. */
+    handles_forks = handles_forks || fork_init();
     fork_block();
     curl_global_init(CURL_GLOBAL_DEFAULT);
     fork_allow();
@@ -41,7 +43,8 @@ static enum holdfast_error open_fail(struct holdfast *db, enum holdfast_error er
     return error;
 }
 
-/* A copy in *out; false if there is no memory for it. */
+/* Stores a copy of `text` in *out, or NULL if `text` is NULL or empty.  Returns false if memory ran
+ * out. */
 static bool copy_text(const char *text, char **out)
 {
     *out = text != NULL && text[0] != '\0' ? strdup(text) : NULL;
@@ -110,7 +113,9 @@ enum holdfast_error holdfast_set_token(struct holdfast *db, const char *token)
     if (token == NULL || token[0] == '\0' || !token_is_valid(token))
         return HOLDFAST_BAD_ARGUMENT;
     pthread_mutex_lock(&db->lock);
-    bool had = db->token[0] != '\0'; /* otherwise the endpoints were not checked for it */
+    /* Only a handle that was opened with a token may get a new one.  Otherwise holdfast_open has
+     * not checked that a token can be sent safely to the endpoints. */
+    bool had = db->token[0] != '\0';
     if (had) {
         memset(db->token, 0, sizeof(db->token));
         memcpy(db->token, token, strlen(token));

@@ -1,7 +1,10 @@
-/* idempotency.c - the key that makes it safe to send a write again.
+/* idempotency.c - the idempotency key that makes it safe to send a write again.
  *
- * The library acknowledges its own keys with later writes, but only if every copy was answered: a
- * copy that is still in flight must find the key. */
+ * The cluster stores the result of a write under its key, and answers a repeated write with that
+ * result.  Stored keys take space, so the library tells the cluster which of its generated keys can
+ * be forgotten, in the Idempotency-Done header of a later write.  It does so only if every attempt
+ * with that key was answered.  An attempt that is still in flight must find the key, or it would be
+ * applied a second time. */
 #include "internal.h"
 
 #include <holdfast/client.h>
@@ -10,10 +13,13 @@
 #include <string.h>
 
 enum {
-    /* The first attempt asks for the call's timeout plus this margin, since a short-lived process
-     * never acknowledges. */
+    /* At first, the cluster is asked to keep a generated key only for the call's timeout plus this
+     * margin.  A short-lived process exits before it can release its keys, so they should expire
+     * soon. */
     WINDOW_SLACK_S = 5 * 60,
-    WINDOW_FULL_S = 7 * 24 * 3600, /* the node's setting limits it */
+    /* Asks the cluster to keep a key for as long as it can.  The node's --idempotency-window
+     * shortens this time. */
+    WINDOW_FULL_S = 7 * 24 * 3600,
 };
 
 static bool begins(const char *text, const char *prefix)
@@ -21,13 +27,15 @@ static bool begins(const char *text, const char *prefix)
     return strncmp(text, prefix, strlen(prefix)) == 0;
 }
 
-/* test_route_table.py compares this with the routes of the server. */
+/* Returns true if the server accepts an idempotency key for this request.  test_route_table.py
+ * checks that this list agrees with the server's routes. */
 static bool takes_key(const struct request *request)
 {
     static const char *const paths[] = { "/kv",    "/batch",  "/txn",    "/leases", "/locks/",
                                          "/auth/", "/import", "/revert", "/touch" };
     if (begins(request->target, "/leases/") && strcmp(request->method, "POST") == 0)
-        return false; /* a keepalive */
+        /* A POST below /leases/ is a keepalive, which is safe to repeat without a key. */
+        return false;
     for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++)
         if (begins(request->target, paths[i]))
             return request->is_write;
@@ -82,7 +90,8 @@ enum write_key_next idempotency_next_step(struct write_key *key, const struct ho
     return KEY_SEND_WITHOUT;
 }
 
-/* The response is stored with the key, and so holds for all copies. */
+/* Returns true if the cluster stores this kind of result under the idempotency key.  Such a result
+ * holds for all attempts of the write, including those whose response was lost. */
 static bool is_final(const struct holdfast_result *r)
 {
     return r->outcome == HOLDFAST_APPLIED || r->error == HOLDFAST_NOT_FOUND ||

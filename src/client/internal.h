@@ -9,39 +9,59 @@
 #include <curl/curl.h>
 #include <pthread.h>
 
-int getentropy(void *buffer, size_t size); /* POSIX.1-2024; older systems differ in its header */
+/* getentropy is in POSIX.1-2024.  Older systems declare it in different headers, so we declare it
+ * ourselves. */
+int getentropy(void *buffer, size_t size);
 
 enum {
     DEFAULT_TIMEOUT_MS = 5000,
     DEFAULT_PORT = 8001,
-    CONNECTIONS_IDLE_MAX = 16, /* pooled idle connections */
-    SOCKETS_IDLE_MAX = 5,      /* of each, to different nodes */
-    CONNECTION_AGE_MAX_S = 20, /* maximum idle time; shorter than the nodes' */
-    AVOID_MS = 10 * 1000,      /* a failed or unready node is tried last for this long */
-    READY_MS = 2000,           /* a node that served is not checked again for this long */
-    CHECK_MIN_MS = 250,        /* bounds on the readiness check's timeout */
+    /* A handle keeps at most this many unused `struct connection`s for later calls. */
+    CONNECTIONS_IDLE_MAX = 16,
+    /* Each `struct connection` keeps at most this many sockets open, to different nodes. */
+    SOCKETS_IDLE_MAX = 5,
+    /* A socket that was idle for longer than this is not reused.  The limit is below the nodes' own
+     * idle timeout, so that a node does not close a socket just as we send on it. */
+    CONNECTION_AGE_MAX_S = 20,
+    /* After a node has failed or was not ready, it is tried last for this long. */
+    AVOID_MS = 10 * 1000,
+    /* After a node has served a request, it counts as ready for this long, and gets requests
+     * without a GET /readyz first. */
+    READY_MS = 2000,
+    /* In the first pass over the nodes, the timeout of GET /readyz lies between these two
+     * bounds. */
+    CHECK_MIN_MS = 250,
     CHECK_MAX_MS = 1000,
-    HANDSHAKE_MS = 1500, /* minimum for TLS: an aborted handshake wastes work */
+    /* A TLS connection gets at least this long to be set up, if the deadline allows.  Giving up
+     * earlier would waste the work that a busy node has put into the handshake. */
+    HANDSHAKE_MS = 1500,
     BACKOFF_MIN_MS = 20,
     BACKOFF_MAX_MS = 400,
     REDIRECTS_MAX = 4,
-    WRITE_AGAIN_MIN_MS = 50, /* with less time left a write is not tried again */
-    MARGIN_MIN_MS = 50,      /* between the node's timeout and ours */
-    LEARN_MS = 500,          /* timeout for fetching the members */
+    /* A write is not retried if less than this time is left before the deadline. */
+    WRITE_AGAIN_MIN_MS = 50,
+    /* The timeout that we ask of a node is at least this much shorter than our own, unless our own
+     * is very short. */
+    MARGIN_MIN_MS = 50,
+    LEARN_MS = 500, /* The longest time that a call spends on refreshing the list of members. */
     LEARN_EVERY_MS = 30 * 1000,
-    SILENCE_MAX_S = 60, /* of a slow response */
+    SILENCE_MAX_S = 60, /* A download or a watch fails if no byte arrives for this long. */
     TOKEN_MAX = 1024,
-    OWN_KEY_SIZE = 32, /* of the idempotency keys that the library makes */
-    DONE_MAX = 256,    /* keys that wait to be acknowledged; further ones expire */
+    OWN_KEY_SIZE = 32, /* The length of the idempotency keys that the library generates. */
+    /* At most this many idempotency keys of finished writes wait until a later write tells the
+     * cluster to forget them.  Further keys are left to expire in the cluster. */
+    DONE_MAX = 256,
     DONE_PER_WRITE = 16,
-    PROBE_MS = 500, /* to find out whether a port speaks TLS */
+    PROBE_MS = 500, /* The timeout of the handshake that tests whether a port speaks TLS. */
 };
 
-/* ---- buffer.c: a growable buffer.  Errors are sticky: after a failed allocation every append does
- * nothing; check `failed` once, at the end. */
+/* ---- buffer.c: a growable buffer, and the encodings that requests are written in.
+ *
+ * Errors are sticky.  After a failed allocation, `failed` is true and every append does nothing, so
+ * a caller checks `failed` only once, after the last append. */
 
 struct buffer {
-    char *data; /* always followed by a NUL when not NULL */
+    char *data; /* NULL until the first append.  After that, a NUL follows the `size` bytes. */
     size_t size, capacity;
     bool failed;
 };
@@ -51,134 +71,192 @@ void buffer_add(struct buffer *buffer, const void *data, size_t size);
 void buffer_text(struct buffer *buffer, const char *text);
 void buffer_format(struct buffer *buffer, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
-/* Percent-encodes all but letters, digits and -._~ and, if asked, slashes. */
+/* Appends `bytes` percent-encoded.  Letters, digits and -._~ stay as they are, and so do slashes if
+ * `keep_slash` is true. */
 void buffer_percent(struct buffer *buffer, struct holdfast_bytes bytes, bool keep_slash);
-/* A JSON member `,"name":"..."`, or `,"name_b64":"..."` for what JSON text cannot carry. */
+/* Appends a comma and a JSON member: `,"name":"text"`.  If `bytes` is not valid UTF-8 or contains a
+ * NUL, appends `,"name_b64":"..."` with the bytes in base64 instead. */
 void buffer_json_bytes(struct buffer *buffer, const char *name, struct holdfast_bytes bytes);
 void buffer_base64(struct buffer *buffer, struct holdfast_bytes bytes);
-/* Adds to the query of a target: `?text` or `&text`; `name=bytes`; the same unless it is empty. */
+/* These three functions append a query parameter to the URL path in `target`, after a `?` or an `&`
+ * as needed.  param_add appends `text` as it is.  param_bytes appends `name=bytes`,
+ * percent-encoded.  param_optional is like param_bytes, but appends nothing if `bytes` is empty. */
 void param_add(struct buffer *target, const char *text);
 void param_bytes(struct buffer *target, const char *name, struct holdfast_bytes bytes);
 void param_optional(struct buffer *target, const char *name, struct holdfast_bytes bytes);
 /* Zeroes a secret; unlike memset, the compiler cannot leave it out. */
 void wipe_secret(void *secret, size_t size);
 
-/* ---- result_memory.c: a result and all memory that it points to */
+/* ---- result_memory.c: a `struct holdfast_result` together with all memory that it points to. */
 
 struct result {
-    struct holdfast_result public; /* must be first: the caller has a pointer to it */
+    /* The part that the application sees.  It must be the first member, because the application's
+     * pointer to it is cast back to `struct result`. */
+    struct holdfast_result public;
     struct chunk *chunks;
-    struct buffer body; /* the response's, to which `json` points */
-    bool failed;        /* memory ran out while filling it */
+    struct buffer body; /* The body of the HTTP response.  `public.json` points into it. */
+    bool failed;        /* True if memory ran out while the result was being filled. */
 };
 
-struct result *result_new(void); /* or NULL */
-/* Zeroed memory that is freed with the result.  NULL: out of memory; the result is marked
- * failed. */
+struct result *result_new(void); /* Returns a blank result, or NULL if memory ran out. */
+/* Allocates `n` zeroed elements of `size` bytes, which are freed with the result.  If memory runs
+ * out, sets `result->failed` and returns NULL. */
 void *result_alloc(struct result *result, size_t n, size_t size);
-/* A copy with a NUL after it; "" if memory ran out. */
+/* Copies the bytes into memory that the result owns, and adds a NUL.  Returns "" if memory ran
+ * out. */
 const char *result_copy(struct result *result, const void *data, size_t size);
-const char *result_text(struct result *result, const char *text); /* NULL: "" */
+/* Copies a string into memory that the result owns.  Returns "" if `text` is NULL or memory ran
+ * out. */
+const char *result_text(struct result *result, const char *text);
+/* Sets the result's `error`, and formats its `message`. */
 void result_error(struct result *result, enum holdfast_error error, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-/* Moves the contents to `before` and resets the result for a retry, except the attempt count. */
+/* Prepares `result` for another attempt: moves its contents to `before`, and leaves it blank except
+ * for the count of attempts.  Call result_prefer_response after the attempt. */
 void result_save(struct result *result, struct result *before);
-/* Afterwards: prefers an earlier node's response to a failure to reach the next node. */
+/* Keeps in `result` the more informative of two attempts, and frees the other.  `before` is the
+ * earlier attempt, from result_save.  For example, one node's "no leader" says more than a refused
+ * connection to the next node. */
 void result_prefer_response(struct result *result, struct result *before);
-/* Returns the result for the caller; the constant NO_MEMORY result if it is NULL or has failed. */
+/* Returns the pointer that the application gets.  If `result` is NULL or memory ran out while it
+ * was filled, frees it and returns a static HOLDFAST_NO_MEMORY result instead. */
 struct holdfast_result *result_finish(struct result *result);
-/* The same, when a write may have been sent. */
+/* Returns a static HOLDFAST_NO_MEMORY result with this outcome.  holdfast_result_free ignores such
+ * a result. */
 struct holdfast_result *result_no_memory(enum holdfast_outcome outcome);
-/* A finished result with this error. */
+/* Returns a new result for the application, with this error and the outcome
+ * HOLDFAST_NOT_APPLIED. */
 struct holdfast_result *result_failure(enum holdfast_error error, const char *message);
 
-/* ---- nodes.c: the known nodes and the leader.  Callers hold the handle's lock. */
+/* ---- nodes.c: the nodes that a handle knows, which of them leads, and which to ask next.
+ *
+ * A caller of a function that takes `struct nodes` holds the handle's lock, unless the function
+ * reads only members that never change. */
 
 struct known_node {
-    uint64_t id; /* 0: free slot */
+    uint64_t id; /* Counts up in the order in which the nodes became known.  0 marks a free slot. */
     char url[HOLDFAST_URL_MAX];
-    uint64_t avoid_until_ms; /* monotonic */
+    /* Until this time of monotonic_ms(), the node is tried last, because it has failed. +
+     * uint64_t ready_until_ms;| Until this time, the node gets requests without a readiness check
+     * first. */
+    uint64_t avoid_until_ms;
     uint64_t ready_until_ms;
 };
 
 struct nodes {
-    struct known_node slots[HOLDFAST_NODES_MAX]; /* endpoints first, then learned ones */
+    /* The first `n_endpoints` slots hold the nodes that were passed to holdfast_open.  The others
+     * hold members that the handle has learned from responses. */
+    struct known_node slots[HOLDFAST_NODES_MAX];
     uint32_t n_endpoints;
     uint64_t next_id;
-    uint64_t preferred;            /* id of the node that answered last */
-    char leader[HOLDFAST_URL_MAX]; /* "" if not known */
+    uint64_t preferred;            /* The id of the node that answered most recently. */
+    char leader[HOLDFAST_URL_MAX]; /* The leader's base URL, or "" if the leader is not known. */
     bool only_endpoints;
-    bool secret; /* there is a token: plain HTTP only to this machine */
+    /* True if requests carry a token that must not cross the network in plain text.  Plain HTTP is
+     * then allowed only to this machine. */
+    bool secret;
 };
 
-/* Reads an entry of an endpoints list into `out`, in canonical form; what it leaves out comes
- * from `before` ("" or an earlier result).  False with a message in `why`. */
+/* Parses one entry of a list of endpoints, and writes it to `out` as "scheme://host:port".
+ * `before` is the result for the previous entry, or "" for the first.  It supplies the scheme, and
+ * the host of a bare port such as "8002".  Returns false, with a message in `why`, if the entry is
+ * invalid. */
 bool url_parse(const char *text, size_t size, const char *before, char out[HOLDFAST_URL_MAX],
                char why[HOLDFAST_MESSAGE_MAX]);
 bool url_is_https(const char *url);
-/* `tls`: the scheme may be left out for https.  The flags in *nodes must already be set. */
+/* Fills `nodes` from the list of endpoints.  If `tls` is true, the default scheme is https.  The
+ * caller has already set the two flags in `nodes`.  Returns false with a message in `why`. */
 bool nodes_init(struct nodes *nodes, const char *endpoints, bool tls,
                 char why[HOLDFAST_MESSAGE_MAX]);
-/* Whether this client may send requests to the node.  False with a message in `why`. */
+/* Returns false, with a message in `why`, if a request to `url` would send the token to another
+ * machine in plain text. */
 bool nodes_may_send(const struct nodes *nodes, const char *url, char why[HOLDFAST_MESSAGE_MAX]);
-/* A URL that the node at `from` named: canonical in `out` if it may be asked, else false. */
+/* Checks the URL `text`, which came in a response of the node `from` and is therefore not trusted.
+ * If requests may go there, writes it to `out` as "scheme://host:port" and returns true. */
 bool nodes_accept(const struct nodes *nodes, const char *from, const char *text,
                   char out[HOLDFAST_URL_MAX]);
-void nodes_learn(struct nodes *nodes, const char *url); /* a member; already accepted */
+/* Adds a member to the known nodes.  `url` must have passed nodes_accept. */
+void nodes_learn(struct nodes *nodes, const char *url);
 void nodes_set_leader(struct nodes *nodes, const char *url);
-/* `ready`: the response shows that the node can serve. */
+/* Records that the node has answered, so that it is preferred from now on.  `ready` is true if the
+ * response also shows that the node can serve requests. */
 void nodes_on_response(struct nodes *nodes, const char *url, bool ready, uint64_t now_ms);
+/* Records that the node failed or was not ready.  It is then tried last for a while, and no longer
+ * counts as the leader. */
 void nodes_on_failure(struct nodes *nodes, const char *url, uint64_t now_ms);
 
-/* The nodes that one round of one call has asked. */
+/* A round is one pass of a call over all known nodes.  This struct lists the nodes that the current
+ * round has asked, so that none is asked twice. */
 struct round {
     char asked[HOLDFAST_NODES_MAX + 1][HOLDFAST_URL_MAX];
     uint32_t n_asked;
 };
 void round_add(struct round *round, const char *url);
-/* The best node not asked yet; false when all were. */
+/* Writes to `out` the URL of the best node that `round` has not asked yet.  Returns false if the
+ * round has asked all nodes. */
 bool nodes_pick(const struct nodes *nodes, const struct round *round, bool leader_first,
                 uint64_t now_ms, char out[HOLDFAST_URL_MAX]);
 uint32_t nodes_count(const struct nodes *nodes);
-/* False if the node has to be checked before it is sent a request. */
+/* Returns true if the node has served a request so recently that it needs no readiness check (GET
+ * /readyz) before the next one. */
 bool nodes_is_ready(const struct nodes *nodes, const char *url, uint64_t now_ms);
 
-/* ---- exchange.c: one HTTP exchange with one node */
+/* ---- exchange.c: sends one HTTP request to one node, and reports exactly how far it got. */
 
+/* The libcurl handles that one call uses at a time.  They keep sockets to several nodes open
+ * between calls. */
 struct connection {
     CURL *curl;
-    CURLM *multi;        /* holds the open sockets */
-    unsigned generation; /* see fork_is_inherited */
-    uint64_t used_ms;    /* when its last exchange ended; 0: it is new */
+    CURLM *multi; /* libcurl keeps the open sockets in this multi handle. */
+    /* The value of fork_generation() at creation.  If the current value differs, this process is a
+     * forked child, and the sockets belong to its parent. */
+    unsigned generation;
+    /* When the last request on this connection ended, or 0 if there was none yet. */
+    uint64_t used_ms;
     struct connection *next;
 };
 
-/* For a write that waits, and that the caller may cancel. */
+/* Lets the application cancel a request that waits at a node, which today is only the request for a
+ * lock.  `wanted` is polled, and returns true once the request should be cancelled. */
 struct cancel {
     bool (*wanted)(void *arg);
     void *arg;
-    const char *target; /* a copy of the request with this target withdraws it */
+    /* A cancelled request may still be queued at a node.  To remove it from the queue, the request
+     * is sent once more with this path and query, which does not wait. */
+    const char *target;
 };
 
 struct request {
     const char *method;
-    const char *target;       /* path and query, encoded */
-    const char *content_type; /* NULL: no body; a POST then has an empty one */
+    const char *target; /* The path and the query, already percent-encoded. */
+    /* NULL if the request has no body.  A POST is then sent with an empty body. */
+    const char *content_type;
     struct holdfast_bytes body;
-    bool is_write;      /* must not be sent twice without a key */
-    bool takes_timeout; /* the node understands ?timeout= here */
-    bool is_document;   /* any response will do, JSON or not, and ends the call */
+    /* True if the request changes data.  Once it may have arrived, it must not be sent again
+     * without an idempotency key. */
+    bool is_write;
+    /* True if the path accepts the parameter ?timeout=, by which we pass on our deadline. */
+    bool takes_timeout;
+    /* True if the caller wants the response as it is.  It need not be JSON, and an error response
+     * is returned instead of being retried on another node. */
+    bool is_document;
     bool wants_leader;
-    bool any_node;                    /* a node without a leader serves it as well */
-    bool is_stream;                   /* no retry once the response has started */
-    const struct holdfast_sink *sink; /* takes the body of a 200; NULL: it is kept in memory */
-    const struct write_key *key;      /* set by retry.c; or NULL */
-    const struct cancel *cancel;      /* or NULL */
-    void (*retrying)(void *arg, const char *why); /* before each further round; or NULL */
+    bool any_node;  /* True if even a node without a leader can serve the request. */
+    bool is_stream; /* True if the request must not be retried once `sink` has received data. */
+    /* If not NULL, the body of a 200 response is passed to these callbacks instead of being kept in
+     * memory. */
+    const struct holdfast_sink *sink;
+    /* The idempotency key to send, or NULL.  retry.c sets it for each attempt. */
+    const struct write_key *key;
+    const struct cancel *cancel; /* NULL if the request cannot be cancelled. */
+    /* Called with the last error whenever all nodes have failed and are about to be tried again.
+     * May be NULL. */
+    void (*retrying)(void *arg, const char *why);
     void *retrying_arg;
 };
 
-/* A write, which the leader serves best. */
+/* Returns a request that changes data.  It goes to the leader first, because a follower would have
+ * to forward it. */
 static inline struct request request_write(const char *method, const char *content_type,
                                            struct holdfast_bytes body)
 {
@@ -197,81 +275,107 @@ static inline bool request_is_cancelled(const struct request *request)
 
 enum exchange_end {
     EXCHANGE_COMPLETED,
-    EXCHANGE_NOT_SENT, /* nothing of it left this machine */
-    EXCHANGE_LOST,     /* it may have arrived; no complete response */
-    EXCHANGE_TOO_BIG,  /* the response exceeded the limit and was truncated */
+    EXCHANGE_NOT_SENT, /* No byte of the request was sent, so a retry is safe. */
+    EXCHANGE_LOST,     /* The request may have arrived, but no complete response came back. */
+    /* The response was abandoned because it exceeded the handle's `answer_max`. */
+    EXCHANGE_TOO_BIG,
     EXCHANGE_NO_MEMORY,
 };
 
+/* The result of sending one request to one node. */
 struct exchange {
     enum exchange_end end;
     bool timed_out;
-    bool untrusted; /* TLS failed; see `error` and `hint` */
+    bool untrusted; /* True if TLS could not be set up.  `error` and `hint` then explain why. */
     int status;
     struct buffer body;
-    char leader[HOLDFAST_URL_MAX];   /* headers; "" if absent */
-    char location[HOLDFAST_URL_MAX]; /* scheme and authority alone */
+    /* The response's Holdfast-Leader header, or "" if it had none. */
+    char leader[HOLDFAST_URL_MAX];
+    /* The "scheme://host:port" part of the response's Location header, or "" if it had none. */
+    char location[HOLDFAST_URL_MAX];
     uint64_t revision;
     uint32_t retry_after_ms;
-    uint64_t lookup_ms; /* that a successful lookup of the node's name took */
+    /* How long it took to resolve the node's host name, or 0 if no lookup succeeded. */
+    uint64_t lookup_ms;
     struct holdfast_snapshot snapshot;
-    bool sink_begun; /* it received part of the body */
-    bool sink_ended; /* it refused more data */
+    bool sink_begun; /* True if the request's `sink` has received part of the body. */
+    bool sink_ended; /* True if a callback of the request's `sink` stopped the transfer. */
     char error[CURL_ERROR_SIZE + HOLDFAST_URL_MAX];
     char hint[HOLDFAST_MESSAGE_MAX];
 };
 
-/* The caller frees out->body. */
+/* Sends `request` once to the base URL `node`, and waits for the response.  `connect_ms` limits the
+ * time to connect, and `timeout_ms` the whole exchange.  The caller frees `out->body`. */
 void exchange_run(struct holdfast *db, struct connection *connection, const struct request *request,
                   const char *node, uint32_t timeout_ms, uint32_t connect_ms, struct exchange *out);
 
-/* ---- resolve.c; `node` is a URL from url_parse, and the lists are for CURLOPT_RESOLVE */
+/* ---- resolve.c: looks up a node's host name on behalf of libcurl.
+ *
+ * `node` is always a base URL from url_parse, and the returned lists are for CURLOPT_RESOLVE. */
 
-/* Whether its host is a name. */
+/* Returns true if the host in the URL `node` must be looked up, which means that it is neither an
+ * IP address nor "localhost". */
 bool resolve_is_needed(const char *node);
-/* Blocks.  After CURLE_OK, *out has the node's addresses, or is NULL. */
+/* Looks up the host of the URL `node`, and blocks meanwhile.  After CURLE_OK, *out is a
+ * CURLOPT_RESOLVE list with the addresses, or NULL if none of them can be written in such a list.
+ * The caller frees the list. */
 CURLcode resolve_node(const char *node, struct curl_slist **out, char *error, size_t error_size);
-/* Removes those addresses again.  NULL: out of memory. */
+/* Returns a CURLOPT_RESOLVE list that removes the node's addresses from libcurl's cache, or NULL if
+ * memory ran out.  The caller frees the list. */
 struct curl_slist *resolve_forget(const char *node);
 
-/* ---- handle.c */
+/* ---- handle.c: the state behind the public `struct holdfast`, and its pool of connections. */
 
 struct holdfast {
-    /* Held only briefly, never during an exchange. */
+    /* Protects the members from `nodes` to `n_done`.  It is never held during a request. */
     pthread_mutex_t lock;
     struct nodes nodes;
     struct connection *idle;
     uint32_t n_idle;
-    uint64_t learn_at_ms;      /* when to ask for the members next; 0: after the first response */
-    char token[TOKEN_MAX + 1]; /* "": none */
+    /* When the list of members is next refreshed.  It is 0 until the first call has succeeded, and
+     * no refresh happens before that. */
+    uint64_t learn_at_ms;
+    /* The token for the Authorization header, or "" if there is none. +    char done[DONE_MAX]| The
+     * idempotency keys of finished writes.  Later writes send them in the Idempotency-Done header,
+     * so that the cluster can forget them. */
+    char token[TOKEN_MAX + 1];
     char done[DONE_MAX][OWN_KEY_SIZE + 1];
     uint32_t n_done;
 
-    struct holdfast *next; /* in fork.c's list */
+    /* fork.c links all open handles through this pointer, under a lock of its own. */
+    struct holdfast *next;
 
-    /* constant */
+    /* The remaining members do not change after holdfast_open, and need no lock. */
     uint32_t timeout_ms;
-    bool keyless; /* the library makes no idempotency keys */
+    bool keyless; /* True if the application passed HOLDFAST_NO_IDEMPOTENCY_KEYS. */
     size_t answer_max;
     char *user_agent;
-    char *cacert, *cert, *key; /* files; NULL: none */
+    char *cacert, *cert, *key; /* The paths of the TLS files.  Each is NULL if it was not given. */
 };
 
-struct connection *connection_take(struct holdfast *db); /* NULL: no memory */
+/* Takes an idle connection from the handle's pool, or creates one.  Returns NULL if memory ran
+ * out. */
+struct connection *connection_take(struct holdfast *db);
+/* Puts the connection back into the handle's pool, or frees it if the pool is full. */
 void connection_return(struct holdfast *db, struct connection *connection);
 
-/* ---- fork.c */
+/* ---- fork.c: keeps the library usable in the child of a fork(2), and harmless to the parent. */
 
-bool fork_init(void); /* once; false: out of memory */
+/* Registers the pthread_atfork handlers.  Call it once per process.  Returns false if memory ran
+ * out. */
+bool fork_init(void);
 void fork_add_handle(struct holdfast *db);
 void fork_remove_handle(struct holdfast *db);
-/* Around each use of libcurl that may reach TLS or a socket.  They do not nest, and the thread must
- * not wait, or call the application, between them. */
+/* Between fork_block and fork_allow, a fork(2) by another thread has to wait.  Put them around each
+ * use of libcurl that may touch TLS or a socket.  The pairs must not nest.  Between them, the
+ * thread must neither wait nor call the application. */
 void fork_block(void);
 void fork_allow(void);
-/* curl_easy_perform, except that it allows a fork while it waits.  `cancel` may be NULL. */
+/* Runs a transfer like curl_easy_perform, but lets other threads fork while it waits for the
+ * network.  `cancel` may be NULL. */
 CURLcode fork_perform(CURLM *multi, CURL *curl, const struct cancel *cancel);
-/* Larger in a child than in its parent.  An object notes it when it is created. */
+/* Returns a counter that increases in the child at each fork.  An object stores the value when it
+ * is created, and fork_is_inherited later tells whether the object comes from the parent. */
 unsigned fork_generation(void);
 
 static inline bool fork_is_inherited(unsigned generation)
@@ -279,74 +383,104 @@ static inline bool fork_is_inherited(unsigned generation)
     return generation != fork_generation();
 }
 
-/* ---- curl_handles.c */
+/* ---- curl_handles.c: creates and frees the libcurl handles of a `struct connection`. */
 
-struct connection *curl_handles_new(void);             /* NULL: no memory */
-void curl_handles_free(struct connection *connection); /* NULL is allowed */
+/* Returns a connection that has no open socket yet, or NULL if memory ran out. */
+struct connection *curl_handles_new(void);
+/* Closes the connection's sockets and frees it.  Does nothing if `connection` is NULL. */
+void curl_handles_free(struct connection *connection);
 
-/* ---- tls_errors.c: certificates, and messages for verification errors */
+/* ---- tls_errors.c: checks and applies a handle's credentials, and explains why TLS has failed. */
 
-/* Visible characters only: a token becomes a part of a header. */
+/* Returns true if the token has at most TOKEN_MAX characters, all of them visible ASCII.  The token
+ * goes into an HTTP header, where a line break would start another header. */
 bool token_is_valid(const char *token);
-/* False with a message in `why` if a file cannot be read. */
+/* Returns false, with a message in `why`, if one of the handle's TLS files cannot be read, or if
+ * only one of the certificate and its key was given. */
 bool tls_files_readable(const struct holdfast *db, char why[HOLDFAST_MESSAGE_MAX]);
 void tls_set_curl_options(CURL *curl, const struct holdfast *db);
-/* `error` and `hint` for a node that expects TLS. */
+/* Writes to `out->error` and `out->hint` that the node was addressed by http:// but expects TLS. */
 void tls_explain_required(const char *node, struct exchange *out);
-/* After a failed exchange: whether TLS was the reason.  Then nothing was applied, and `error` and
- * `hint` are written. */
+/* Returns true if the failed exchange, which libcurl ended with `code`, failed because of TLS.  The
+ * node has then applied nothing, and `out->error` and `out->hint` explain the failure. */
 bool tls_explain_failure(const struct holdfast *db, const char *node, CURLcode code,
                          struct exchange *out);
 
-/* ---- idempotency.c: the key of one call */
+/* ---- idempotency.c: the idempotency key of one call, which makes it safe to send a write
+ * again. */
 
 struct write_key {
-    char key[HOLDFAST_IDEMPOTENCY_KEY_MAX + 1];     /* "": the request has none */
-    char done[DONE_PER_WRITE * (OWN_KEY_SIZE + 1)]; /* Idempotency-Done */
-    char token[TOKEN_MAX + 1]; /* keys belong to an identity, so all attempts use the same one */
+    /* The Idempotency-Key header, or "" if the request is sent without one. */
+    char key[HOLDFAST_IDEMPOTENCY_KEY_MAX + 1];
+    /* The Idempotency-Done header: the keys of earlier, finished writes, which the cluster may now
+     * forget. */
+    char done[DONE_PER_WRITE * (OWN_KEY_SIZE + 1)];
+    /* The handle's token when the call began.  The cluster stores idempotency keys per identity, so
+     * all attempts must use this token even if the application replaces it meanwhile. +    uint32_t
+     * window_s;| For how long the cluster is asked to remember the key. */
+    char token[TOKEN_MAX + 1];
     uint32_t window_s;
-    bool own;             /* made by the library */
-    bool outcome_unknown; /* a copy may have been applied, or may still be */
+    bool own; /* True if the library generated the key, and false if the application supplied it. */
+    /* True if an earlier attempt of this call may have been applied, or may still be. */
+    bool outcome_unknown;
 };
 
-/* *out must be zeroed.  Returns NULL, or why `given`, the caller's key or NULL, is refused. */
+/* Chooses the idempotency key for a call, and stores it in *out, which must be zeroed.  `given` is
+ * the application's own key, or NULL.  Returns NULL on success, or a message that says why `given`
+ * is refused. */
 const char *idempotency_begin(struct holdfast *db, const struct request *request, const char *given,
                               uint32_t timeout_ms, struct write_key *out);
-/* After each attempt. */
+/* What the retry loop does after an attempt: follow its own rules (KEY_UNDECIDED), repeat the write
+ * with the same idempotency key (KEY_SEND_AGAIN), or repeat it without a key because the cluster
+ * cannot store more keys (KEY_SEND_WITHOUT). */
 enum write_key_next { KEY_UNDECIDED, KEY_SEND_AGAIN, KEY_SEND_WITHOUT };
+/* Call this after each attempt, with the attempt's result in `r`. */
 enum write_key_next idempotency_next_step(struct write_key *key, const struct holdfast_result *r);
-/* Sets the outcome to reflect all attempts. */
+/* Call this when the call ends.  It sets `r->outcome` to HOLDFAST_UNKNOWN if an earlier attempt may
+ * have been applied and the last response does not settle that.  If the key is no longer needed, a
+ * later write will tell the cluster to forget it. */
 void idempotency_end(struct holdfast *db, struct write_key *key, struct holdfast_result *r);
 
-/* ---- clock.c */
+/* ---- clock.c: the clock for deadlines, retries and leases. */
 
+/* Returns the milliseconds since an arbitrary moment.  Where the system allows, the clock keeps
+ * running while the machine is suspended. */
 uint64_t monotonic_ms(void);
 
-/* ---- retry.c: runs a request to completion */
+/* ---- retry.c: tries a request on one node after another, until it succeeds or must be given
+ * up. */
 
-/* Does the request and fills in what every response has: error, outcome, message, json ...  Ends
- * with result->error OK only for a 2xx answer that is Holdfast's. */
+/* Sends the request, with retries, and fills the members that every result has, such as `error`,
+ * `outcome`, `message` and `json`.  `error` is HOLDFAST_OK only after a 2xx response that looks
+ * like Holdfast's. */
 void call_run(struct holdfast *db, const struct request *request, const struct holdfast_call *call,
               struct result *result);
-/* Remembers the members that a response to /cluster/info named. */
+/* Adds the members in `info`, a parsed response of GET /cluster/info, to the nodes that the handle
+ * knows. */
 void learn_members(struct holdfast *db, struct result *info);
 
-/* ---- response_parser.c: JSON into results */
+/* ---- response_parser.c: parses the JSON of responses into results. */
 
+/* The "type" of each enum holdfast_op_type in the JSON of a batch. */
 extern const char *const op_type_names[];
 struct cJSON;
-/* The body parsed, or NULL. */
+/* Parses a response body.  Returns NULL unless the body is exactly one JSON object.  The caller
+ * frees the tree with cJSON_Delete. */
 struct cJSON *response_parse(const struct buffer *body);
-/* The bytes belong to `result`.  False: there is no key. */
+/* Reads the member "key" or "key_b64" of `json` into *out, whose bytes `result` owns.  Returns
+ * false if the key is missing or empty. */
 bool response_read_key(struct result *result, const struct cJSON *json, struct holdfast_bytes *out);
-/* A plain request reached a port that speaks TLS, and was not read any further. */
+/* Returns true if `json` is a node's error for a plain HTTP request to its TLS port.  The node has
+ * not processed such a request. */
 bool response_requires_tls(const struct cJSON *json);
-/* Parses an error response; false if it is not from Holdfast. */
+/* Fills `result` from a node's error response, and sets *retryable if the node allows a retry.
+ * Returns false if `json` is not an error in Holdfast's format. */
 bool response_read_error(struct result *result, const struct cJSON *json, bool *retryable);
-/* The events of a line of a watch.  False if they are malformed, or memory ran out. */
+/* Reads the "events" of one line of a watch response into `change`.  `result` owns their memory.
+ * Returns false if they are malformed, or if memory ran out. */
 bool response_read_events(struct result *result, const struct cJSON *json,
                           struct holdfast_change *change);
-/* One for each kind of request; a missing or malformed member is a BROKEN_ANSWER. */
+/* Tells response_fill which JSON members to expect.  RESPONSE_DOCUMENT leaves the body unparsed. */
 enum response_kind {
     RESPONSE_DOCUMENT,
     RESPONSE_GET,
@@ -360,14 +494,18 @@ enum response_kind {
     RESPONSE_STATUS,
     RESPONSE_INFO,
 };
+/* Fills the members of a successful result from its JSON body.  If a required member is missing or
+ * malformed, the result's error becomes HOLDFAST_BROKEN_ANSWER. */
 void response_fill(struct result *result, enum response_kind kind);
 
-/* ---- requests.c */
+/* ---- requests.c: the helpers with which the public functions run their requests. */
 
-/* The caller's `call`, which may be NULL or from an older header, with defaults for the rest. */
+/* Returns a complete copy of the application's `call`, which may be NULL, or shorter because it was
+ * compiled against an older header.  Missing members get their defaults. */
 struct holdfast_call request_read_call(const struct holdfast_call *call);
-/* Runs the request with this target, and frees that.  `body` is NULL, or holds the request's body,
- * and is freed too. */
+/* Runs the request with the path and query in `target`, and parses the response as `kind`.  Frees
+ * the buffers `target` and `body`.  `body` is the buffer that `request.body` points into, or
+ * NULL. */
 struct holdfast_result *request_run(struct holdfast *db, struct request request,
                                     struct buffer *target, struct buffer *body,
                                     const struct holdfast_call *call, enum response_kind kind);

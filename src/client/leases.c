@@ -1,11 +1,13 @@
-/* leases.c - leases and locks that a thread renews.
+/* leases.c - leases and locks that the library renews in the background.
  *
- * A lease is valid for its time to live from the moment when the last answered renewal was *sent*.
- * It is renewed four times in that time.  It counts as lost when only a quarter is left, so that
- * its user can stop before another client has the lock.  A second thread reports that, because a
- * renewal can block beyond its timeout, in a name lookup for example.
+ * After a successful renewal, a lease is certain to last for its time to live (TTL), counted from
+ * the moment when the renewal was *sent*.  One thread renews it four times per TTL, and a lock at
+ * least once a second.  The lease counts as lost when only a quarter of the TTL is left, so that
+ * the application can stop before another client gets the lock.  A second thread reports that loss,
+ * because the renewing thread can block beyond its timeout, for example in a name lookup.
  *
- * A lock's key can be deleted while its lease lives, so each renewal also checks the key. */
+ * Another client can delete a lock's key while its lease lives, so each renewal of a lock also
+ * checks the key. */
 #include "internal.h"
 
 #include <holdfast/arithmetic.h>
@@ -24,8 +26,11 @@ enum {
     PARTS = 4,
     LOCK_RENEW_MAX_MS = 1000,
     RENEW_AGAIN_MS = 50,
-    SLEEP_MAX_MS = 250, /* the timer stops while the machine is suspended */
-    WAIT_MIN_MS = 100,  /* of one request for a lock */
+    /* The longest single sleep.  The timer of a condition variable stops while the machine is
+     * suspended, so the threads wake this often to check how much of the lease is left. */
+    SLEEP_MAX_MS = 250,
+    /* The shortest and the longest time that one request for a lock asks the node to wait. */
+    WAIT_MIN_MS = 100,
     WAIT_MAX_MS = 10 * 60 * 1000,
     ID_SIZE = 16,
 };
@@ -35,18 +40,24 @@ struct holdfast_lease {
     struct holdfast_lease_options options;
     char id[ID_SIZE + 1];
     uint64_t token;
-    struct buffer key;   /* a lock's */
-    unsigned generation; /* in a child the threads are gone, and `lock` may be held for ever */
+    /* The key that represents the lock in the store.  It is empty for a lease without a lock. */
+    struct buffer key;
+    /* The value of fork_generation() at creation.  In a forked child the two threads do not exist,
+     * and `lock` may be held for ever, so the child must not touch them. */
+    unsigned generation;
     pthread_t renewer, watchdog;
-    pthread_mutex_t lock; /* for the rest */
+    pthread_mutex_t lock; /* Protects `stopped` and `until_ms`. */
     pthread_cond_t changed;
-    bool stopped;      /* closed or lost */
-    uint64_t until_ms; /* 0: revoked */
+    bool stopped; /* True once the lease was closed or lost.  Both threads then end. */
+    /* The time of monotonic_ms() until which the lease is certain to last, or 0 if the cluster has
+     * reported it gone. */
+    uint64_t until_ms;
 };
 
 /* ---- renewing */
 
-/* NOT_FOUND: the key was deleted, or is no longer bound to the lease. */
+/* Checks that the lock's key still exists and is bound to this lease.  If it is not, the returned
+ * result has the error HOLDFAST_NOT_FOUND. */
 static struct holdfast_result *check_key(const struct holdfast_lease *lease,
                                          const struct holdfast_call *call)
 {
@@ -88,7 +99,8 @@ static struct holdfast_result *renew(struct holdfast_lease *lease, uint64_t time
     return r;
 }
 
-/* May return early.  False: the lease is closed or lost. */
+/* Sleeps for at most `ms`, but may return earlier.  Returns false if the lease was closed or lost,
+ * and the thread should end. */
 static bool sleep_unless_stopped(struct holdfast_lease *lease, uint64_t ms)
 {
     struct timespec until;
@@ -104,7 +116,8 @@ static bool sleep_unless_stopped(struct holdfast_lease *lease, uint64_t ms)
     return open;
 }
 
-/* Lets both threads end.  True: the lease was revoked. */
+/* Signals both threads of the lease to end, without waiting for them.  Returns true if the cluster
+ * has reported the lease or its lock gone. */
 static bool stop_threads(struct holdfast_lease *lease)
 {
     pthread_mutex_lock(&lease->lock);
@@ -174,7 +187,8 @@ static void lease_free(struct holdfast_lease *lease)
     free(lease);
 }
 
-/* Frees a lease in the child of a fork. */
+/* In the child of a fork, frees the child's copy of the lease without revoking it, and returns
+ * HOLDFAST_FORKED. */
 static struct holdfast_result *leave_to_parent(struct holdfast_lease *lease)
 {
     lease_free(lease);
@@ -191,7 +205,8 @@ static bool read_grant(struct holdfast_lease *lease, struct holdfast_result *r)
     bool valid = id != NULL && strlen(id) == ID_SIZE && strspn(id, "0123456789abcdef") == ID_SIZE;
     if (valid)
         memcpy(lease->id, id, ID_SIZE);
-    if (token > 0 && token < 0x1p63) { /* a lock */
+    /* Only the response for a lock has a fencing token, and with it a key. */
+    if (token > 0 && token < 0x1p63) {
         lease->token = (uint64_t)token;
         valid = valid && response_read_key(result, json, &key);
         if (valid)
@@ -201,20 +216,23 @@ static bool read_grant(struct holdfast_lease *lease, struct holdfast_result *r)
     return valid;
 }
 
-/* Returns NULL, or why the lease cannot be used. */
+/* Renews a new lease once, and starts its two threads.  Returns NULL on success, or else an error
+ * result. */
 static struct holdfast_result *start(struct holdfast_lease *lease)
 {
     sigset_t all, before;
     if (lease->key.failed)
         return result_no_memory(HOLDFAST_UNKNOWN);
-    /* The grant may be old: the request has waited, or was a retry. */
+    /* Renew at once, to learn how long the lease lasts.  The cluster may have granted it long ago,
+     * if the request waited for a lock or was retried. */
     struct holdfast_result *renewed = renew(lease, UINT32_MAX);
     if (renewed->error != HOLDFAST_OK)
         return renewed;
     holdfast_result_free(renewed);
     if (holdfast_lease_left_ms(lease) <= lease->options.ttl_ms / PARTS)
         return result_failure(HOLDFAST_TIMEOUT, "the first renewal took most of the time to live");
-    sigfillset(&all); /* leave signals to the application's threads */
+    /* The new threads inherit this mask, so only the application's own threads receive signals. */
+    sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
     int error = pthread_create(&lease->renewer, NULL, renew_loop, lease);
     if (error == 0 && (error = pthread_create(&lease->watchdog, NULL, report_loss, lease)) != 0) {
@@ -227,7 +245,9 @@ static struct holdfast_result *start(struct holdfast_lease *lease)
                : result_failure(HOLDFAST_NO_MEMORY, "cannot start a thread to renew the lease");
 }
 
-/* Takes the lease and the response to its request.  After a failure the lease expires by itself. */
+/* Takes ownership of `lease` and of `granted`, the response to the request for it.  On success,
+ * stores the lease in *out and returns `granted`.  On failure, frees `lease` and returns the error.
+ * A lease that the cluster did grant then expires by itself. */
 static struct holdfast_result *start_renewing(struct holdfast_lease *lease,
                                               struct holdfast_result *granted,
                                               struct holdfast_lease **out)
@@ -279,7 +299,8 @@ static struct holdfast_result *request_lock(struct holdfast_lease *lease,
     call.timeout_ms = (uint32_t)min_u64(wait_ms + lease->db->timeout_ms, UINT32_MAX);
     waiting.failed |= no_wait.failed;
     if (!body.failed)
-        body.data[0] = '{'; /* in place of the comma before a member */
+        /* buffer_json_bytes began with a comma.  Replace it by the object's opening brace. */
+        body.data[0] = '{';
     const struct cancel cancel = { lease->options.cancelled, lease->options.arg, no_wait.data };
     struct request request =
         request_write("POST", "application/json", holdfast_bytes(body.data, body.size));
@@ -292,7 +313,7 @@ static struct holdfast_result *request_lock(struct holdfast_lease *lease,
     return r;
 }
 
-/* Frees the lease. */
+/* Frees `lease`, and asks the cluster to revoke it.  Returns the cluster's response. */
 static struct holdfast_result *revoke_lease(struct holdfast_lease *lease)
 {
     char path[ID_SIZE + 16];
@@ -302,7 +323,8 @@ static struct holdfast_result *revoke_lease(struct holdfast_lease *lease)
     return holdfast_request(db, "DELETE", path, holdfast_bytes(NULL, 0), NULL);
 }
 
-/* Takes the lease and the response to its request, which may have got the lock meanwhile. */
+/* Ends a request for a lock that the application has cancelled, and frees `lease` and `response`.
+ * If the lock was granted just before the cancellation, it is released again. */
 static struct holdfast_result *cancel_lock(struct holdfast_lease *lease,
                                            struct holdfast_result *response)
 {

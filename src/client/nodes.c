@@ -1,7 +1,8 @@
-/* nodes.c - the nodes that a handle knows, and the reported leader.
+/* nodes.c - the nodes that a handle knows, which of them leads, and which to ask next.
  *
- * Endpoints come from the caller and are never dropped.  Other URLs come from responses: a name in
- * a response is untrusted, so nodes_accept decides which of them may be sent anything. */
+ * The endpoints are the nodes that the application passed to holdfast_open, and are never dropped.
+ * All other URLs come from responses and are not trusted, so nodes_accept decides whether requests
+ * may go there. */
 #include "internal.h"
 
 #include <holdfast/client.h>
@@ -11,7 +12,7 @@
 
 struct url {
     bool https;
-    bool bracketed; /* an IPv6 address */
+    bool bracketed; /* True if the host is an IPv6 address, which a URL writes in brackets. */
     char host[256];
     unsigned port;
 };
@@ -36,7 +37,8 @@ static bool url_fail(char *why, const char *text, size_t size, const char *what)
     return false;
 }
 
-/* "host", "[v6]" into url->host, lower case; returns where it ends, NULL if it is invalid. */
+/* Parses a host name or a bracketed IPv6 address at `p` into `url->host`, in lower case.  Returns
+ * the position after the host, or NULL if the host is invalid. */
 static const char *parse_host(const char *p, const char *end, struct url *url)
 {
     size_t n = 0;
@@ -129,7 +131,9 @@ static bool host_is(const char *url, const char *prefix)
     return strncmp(host, prefix, strlen(prefix)) == 0;
 }
 
-/* Loopback and wildcard addresses.  127.evil.example is a name, not an address. */
+/* Returns true if the URL leads to this machine: its host is localhost, a loopback address or a
+ * wildcard address.  A name that merely begins like one, such as 127.evil.example, does not
+ * count. */
 static bool url_is_loopback(const char *url)
 {
     const char *host = strstr(url, "://") + 3;
@@ -208,7 +212,7 @@ bool nodes_accept(const struct nodes *nodes, const char *from, const char *text,
     if (text[0] == '\0' || strstr(text, "://") == NULL ||
         !url_parse(text, strlen(text), "", out, why))
         return false;
-    /* Never downgrade from TLS to plain text. */
+    /* Never downgrade to plain text: if an https node names an http URL, use https for that too. */
     if (url_is_https(from) && !url_is_https(out)) {
         snprintf(secure, sizeof(secure), "https%s", out + 4);
         if (!url_parse(secure, strlen(secure), "", out, why))
@@ -218,7 +222,8 @@ bool nodes_accept(const struct nodes *nodes, const char *from, const char *text,
         return true;
     if (nodes->only_endpoints)
         return false;
-    /* "localhost" from a remote node means that node's machine, not this one. */
+    /* When a remote node names "localhost", it means its own machine.  Following it would send the
+     * request to whatever listens on ours. */
     bool elsewhere = url_is_loopback(out) && !url_is_loopback(from);
     return !elsewhere && nodes_may_send(nodes, out, why);
 }
@@ -227,7 +232,8 @@ void nodes_learn(struct nodes *nodes, const char *url)
 {
     if (find_node(nodes, url) != NULL)
         return;
-    /* A free slot, else the one learned longest ago: members come and go over the years. */
+    /* Take the slot with the lowest id.  That is a free slot (id 0) if there is one, and otherwise
+     * the member that was learned longest ago, which is the most likely to have left. */
     struct known_node *slot = NULL;
     for (uint32_t i = nodes->n_endpoints; i < HOLDFAST_NODES_MAX; i++) {
         if (slot == NULL || nodes->slots[i].id < slot->id)
@@ -289,7 +295,8 @@ bool nodes_pick(const struct nodes *nodes, const struct round *round, bool leade
         memcpy(out, nodes->leader, HOLDFAST_URL_MAX);
         return true;
     }
-    /* The node that answered last comes first, recently failed nodes last, the others in order. */
+    /* Prefer nodes that have not failed recently, and among those the one that answered last.
+     * Otherwise take the nodes in the order of their slots. */
     const struct known_node *best = NULL;
     int best_rank = 0;
     for (uint32_t i = 0; i < HOLDFAST_NODES_MAX; i++) {

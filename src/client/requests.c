@@ -1,5 +1,8 @@
-/* requests.c - the calls of the library: each builds an HTTP request, runs it, and parses the
- * response. */
+/* requests.c - the public functions for keys, history, batches and the cluster.
+ *
+ * Each one checks its arguments, builds the path, query and body of an HTTP request, and passes
+ * them to request_run.  That function sends the request through retry.c, and has response_parser.c
+ * fill the result. */
 #include "internal.h"
 
 #include <holdfast/client.h>
@@ -28,11 +31,13 @@ static void add_number(struct buffer *target, const char *name, uint64_t value, 
     buffer_format(target, "=%llu%s", (unsigned long long)value, unit);
 }
 
-/* A proxy may rewrite dot segments and doubled or outer slashes in a path, and may refuse NUL. */
+/* Returns true if the key must be sent as ?key= instead of in the URL's path.  A proxy may rewrite
+ * a path that has "." or ".." segments, or doubled, leading or trailing slashes.  It may also
+ * refuse a NUL. */
 static bool key_needs_query(struct holdfast_bytes key)
 {
     const char *p = key.data;
-    size_t segment = 0; /* where the current one begins */
+    size_t segment = 0; /* The offset at which the current path segment begins. */
     for (size_t i = 0; i <= key.size; i++) {
         if (i < key.size && p[i] == '\0')
             return true;
@@ -88,7 +93,8 @@ static struct holdfast_result *refuse_key(struct holdfast_bytes key)
     return result_failure(HOLDFAST_TOO_LARGE, "the key is longer than 8192 bytes");
 }
 
-/* For an invalid prefix of keys that would be changed.  `for_all_keys` names the explicit way. */
+/* Returns the error for a write whose prefix is empty or too long.  For an empty prefix, the
+ * message recommends `for_all_keys`, the explicit way to change every key. */
 static struct holdfast_result *refuse_prefix(struct holdfast_bytes prefix, const char *for_all_keys)
 {
     char why[HOLDFAST_MESSAGE_MAX];
@@ -115,7 +121,7 @@ struct holdfast_result *request_run(struct holdfast *db, struct request request,
     return result_finish(result);
 }
 
-/* Frees the body. */
+/* Sends the JSON in `body` to `path` by POST, and frees the buffer `body`. */
 static struct holdfast_result *post_json(struct holdfast *db, const char *path, struct buffer *body,
                                          bool is_write, const struct holdfast_call *call,
                                          enum response_kind kind)
@@ -271,7 +277,9 @@ struct holdfast_result *holdfast_list(struct holdfast *db, const struct holdfast
     if (all.descending)
         param_add(&target, "order=desc");
     struct holdfast_result *result = finish_read(db, &target, &c, RESPONSE_LIST);
-    if (result->n_prefixes > 1) /* those in base64 have come separately */
+    /* The node returns text prefixes and base64 prefixes in two separate arrays.  Sort them into
+     * one order. */
+    if (result->n_prefixes > 1)
         qsort((void *)result->prefixes, result->n_prefixes, sizeof(*result->prefixes),
               all.descending ? descending : ascending);
     return result;
@@ -316,7 +324,8 @@ struct holdfast_result *holdfast_revert(struct holdfast *db, const struct holdfa
     struct buffer body = { 0 };
     if (revert != NULL)
         memcpy(&r, revert, revert->size < sizeof(r) ? revert->size : sizeof(r));
-    /* An empty key or prefix by mistake must not mean all keys. */
+    /* A key or a prefix counts as given as soon as it has a pointer, even if it is empty.  One that
+     * is empty by mistake is then refused below, instead of selecting all keys. */
     bool is_key = r.key.data != NULL || r.key.size > 0;
     bool is_prefix = r.prefix.data != NULL || r.prefix.size > 0;
     if (r.to == NULL || is_key + is_prefix + r.all != 1)
@@ -359,7 +368,8 @@ static bool json_op_reads(const cJSON *op)
     return type != NULL && (strcmp(type, "get") == 0 || strcmp(type, "list") == 0);
 }
 
-/* cJSON ends a string at a NUL, so a prefix that begins with one looks empty too. */
+/* Returns true for a delete_prefix or a pop with an empty prefix, which matches every key.  cJSON
+ * ends a string at a NUL, so a prefix that begins with a NUL looks empty too. */
 static bool json_op_may_delete_any_key(const cJSON *op)
 {
     const char *type = tree_text(op, "type"), *prefix = tree_text(op, "prefix");
@@ -370,7 +380,9 @@ static bool json_op_may_delete_any_key(const cJSON *op)
 }
 
 struct json_effects {
-    bool may_write; /* otherwise it gets no idempotency key, so a node serves it without the log */
+    /* False if all operations only read.  The request is then sent without an idempotency key,
+     * which lets the node serve it without writing to the Raft log. */
+    bool may_write;
     bool may_delete_any_key;
 };
 
@@ -434,7 +446,9 @@ static bool takes_extras(const struct holdfast_op *op)
 
 static void add_extras(struct buffer *body, const struct holdfast_op_extras *extras)
 {
-    if (extras->to.data != NULL) /* an empty one by mistake must not delete the key */
+    /* Send even an empty `to`, so that the node refuses it.  Without `to`, the pop would delete the
+     * key that the caller only wanted to mark as taken. */
+    if (extras->to.data != NULL)
         buffer_json_bytes(body, "to", extras->to);
     if (extras->min != NULL)
         buffer_json_bytes(body, "min", holdfast_text(extras->min));
@@ -466,7 +480,8 @@ static void add_op(struct buffer *body, const struct holdfast_op *op, bool first
     buffer_text(body, "}");
 }
 
-/* 1 to 9 digits: they go into the JSON as they are. */
+/* Returns true if `text` is empty, or is a number of at most 9 digits without a leading zero.  The
+ * limit of a list is copied into the JSON as it is, so nothing else may pass. */
 static bool is_count(struct holdfast_bytes text)
 {
     const char *digits = text.data;
@@ -487,7 +502,9 @@ static bool op_is_valid(const struct holdfast_op *op, bool of_txn)
            (op->type != HOLDFAST_OP_LIST || is_count(op->value));
 }
 
-/* Writes array elements.  False: `why` names an invalid element. */
+/* Appends the operations to `body` as the elements of a JSON array, and sets *is_write if one of
+ * them writes.  If one is invalid, returns false with a message in `why`, where `of` names the
+ * list. */
 static bool add_ops(struct buffer *body, const struct holdfast_op *ops, size_t n_ops,
                     const char *of, bool *is_write, char why[HOLDFAST_MESSAGE_MAX])
 {
@@ -540,7 +557,8 @@ static bool add_comparison(struct buffer *body, const struct holdfast_comparison
     } else if (aspect == HOLDFAST_IS_UNLEASED) {
         buffer_text(body, "leased\":false");
     } else if (aspect == HOLDFAST_HAS_VALUE) {
-        /* In base64 it is the outer member that says so: for JSON both are the same. */
+        /* Always send the value in base64, which can carry any bytes.  The suffix _b64 belongs on
+         * the outer member: {"value_b64":{"eq":"..."}}. */
         buffer_format(body, "value_b64\":{\"%s\":\"", relations[comparison->relation]);
         buffer_base64(body, comparison->value);
         buffer_text(body, "\"}");
@@ -601,11 +619,13 @@ static struct holdfast_result *get_document(struct holdfast *db, const char *pat
 {
     struct holdfast_call c = request_read_call(call);
     struct buffer target = { 0 };
-    /* A node without a leader knows little about the cluster. */
+    /* For paths under /cluster/, prefer a node that has a leader.  A node without one knows little
+     * about the other members. */
     struct request request = { .method = "GET",
                                .is_document = is_document,
                                .any_node = strncmp(path, "/cluster/", 9) != 0 };
-    /* These read the replicated state, so the node waits for a leader. */
+    /* These paths read replicated data, so the node waits for a leader and needs to know our
+     * timeout. */
     request.takes_timeout = strncmp(path, "/auth/", 6) == 0 || strncmp(path, "/leases", 7) == 0 ||
                             strcmp(path, "/health") == 0;
     buffer_text(&target, path);

@@ -1,8 +1,9 @@
-/* resolve.c - looks up a node's name for libcurl, before the timeouts of an exchange begin.
+/* resolve.c - looks up a node's host name for libcurl, before the timeouts of a request begin.
  *
- * libcurl counts the lookup as part of connecting.  At the timeout it still waits for the resolver,
- * and then discards the answer.  With a dead first name server every attempt would end that way.
- * It also caches addresses for a minute, in which a node that has moved cannot be reached. */
+ * libcurl's own lookup has two faults for us.  First, it counts as part of connecting.  When the
+ * connect timeout passes, libcurl still waits for the resolver and then discards the answer, so
+ * with a dead first name server every attempt would fail.  Second, libcurl caches addresses for a
+ * minute, during which a node that has moved cannot be reached. */
 #include "internal.h"
 
 #include <holdfast/client.h>
@@ -12,7 +13,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* "host:port" of a node's URL. */
+/* Returns the "host:port" part of a node's base URL. */
 static const char *authority_of(const char *node)
 {
     return strstr(node, "://") + 3;
@@ -30,7 +31,8 @@ bool resolve_is_needed(const char *node)
     struct in_addr ignored;
     copy_host(node, host);
     return host[0] != '[' && inet_pton(AF_INET, host, &ignored) != 1 &&
-           strcmp(host, "localhost") != 0; /* which libcurl knows */
+           /* libcurl resolves "localhost" by itself, without a name server. */
+           strcmp(host, "localhost") != 0;
 }
 
 struct curl_slist *resolve_forget(const char *node)
@@ -57,12 +59,15 @@ CURLcode resolve_node(const char *node, struct curl_slist **out, char *error, si
         if (getnameinfo(i->ai_addr, i->ai_addrlen, number, sizeof(number), NULL, 0,
                         NI_NUMERICHOST) != 0 ||
             strchr(number, '%') != NULL)
-            continue; /* libcurl's entries cannot hold a zone */
+            /* Skip an address with an IPv6 zone, as in "fe80::1%eth0", because CURLOPT_RESOLVE
+             * cannot express it. */
+            continue;
         buffer_format(&entry, i->ai_family == AF_INET6 ? "%s[%s]" : "%s%s", separator, number);
         separator = ",";
     }
     freeaddrinfo(found);
-    bool any = separator[0] == ','; /* if not, libcurl resolves the name itself */
+    /* If no address was usable, *out is NULL, and libcurl then resolves the name itself. */
+    bool any = separator[0] == ',';
     *out = any && !entry.failed ? curl_slist_append(NULL, entry.data) : NULL;
     buffer_free(&entry);
     return any && *out == NULL ? CURLE_OUT_OF_MEMORY : CURLE_OK;

@@ -1,5 +1,6 @@
-/* response_parser.c - parses JSON responses into results.  Nothing in a response is trusted: each
- * member's type is checked, and a missing member is a BROKEN_ANSWER. */
+/* response_parser.c - parses JSON responses into results.  Nothing in a response is trusted.  The
+ * type of each member is checked, and a required member that is missing or malformed makes the call
+ * fail with HOLDFAST_BROKEN_ANSWER. */
 #include "internal.h"
 
 #include <holdfast/base64.h>
@@ -37,14 +38,16 @@ static bool read_number(const cJSON *json, const char *name, uint64_t *out)
     return true;
 }
 
-/* An element of `size` bytes for each item.  NULL: it is no array, or memory ran out. */
+/* Allocates, in the result, an array with one element of `size` bytes for each item of the JSON
+ * array `list`.  Returns NULL if `list` is not an array, or if memory ran out. */
 static void *alloc_for(struct result *result, const cJSON *list, size_t size)
 {
     return cJSON_IsArray(list) ? result_alloc(result, (size_t)cJSON_GetArraySize(list), size)
                                : NULL;
 }
 
-/* Text, or a number as text; "" for anything else. */
+/* Returns the member `name` as a string that the result owns.  A number is converted to text.  A
+ * missing member, or one of another type, gives "". */
 static const char *read_text(struct result *result, const cJSON *json, const char *name)
 {
     const cJSON *item = tree_get(json, name);
@@ -56,7 +59,8 @@ static const char *read_text(struct result *result, const cJSON *json, const cha
     return result_text(result, cJSON_GetStringValue(item));
 }
 
-/* False unless the item is a valid string. */
+/* Copies the JSON string `item` to *out, and decodes it if `is_base64`.  Returns false if `item` is
+ * not a string, or cannot be decoded. */
 static bool decode_bytes(struct result *result, const cJSON *item, bool is_base64,
                          struct holdfast_bytes *out)
 {
@@ -75,7 +79,8 @@ static bool decode_bytes(struct result *result, const cJSON *item, bool is_base6
     return true;
 }
 
-/* `name` as text or `name`_b64; false if neither is present and valid. */
+/* Reads bytes from the text member `name`, or else from its base64 form, such as "key_b64" for
+ * "key".  Returns false if neither is present and valid. */
 static bool read_bytes(struct result *result, const cJSON *json, const char *name,
                        struct holdfast_bytes *out)
 {
@@ -169,7 +174,8 @@ bool response_read_error(struct result *result, const struct cJSON *json, bool *
     r->code = result_text(result, code);
     r->hint = read_text(result, error, "hint");
     *retryable = tree_is_true(error, "retryable");
-    /* A failed condition reports what it found. */
+    /* After a failed condition, the error reports the key's actual revision and which operation
+     * failed. */
     uint64_t failed_op;
     if (!read_number(error, "revision", &r->revision))
         read_number(json, "revision", &r->revision);
@@ -264,7 +270,7 @@ static bool fill_list(struct result *result, const cJSON *json)
     const cJSON *list = tree_get(json, "kvs"), *item;
     if (!read_number(json, "revision", &r->revision) || !read_number(json, "count", &r->count))
         return false;
-    if (list == NULL) /* count_only */
+    if (list == NULL) /* The response to a `count_only` request has no keys. */
         return true;
     struct holdfast_kv *kvs = alloc_for(result, list, sizeof(*kvs));
     if (kvs == NULL)
@@ -353,7 +359,8 @@ static bool read_op_type(const cJSON *json, enum holdfast_op_type *type)
     return false;
 }
 
-/* Appends after the items of earlier lists; fill_batch has allocated the space. */
+/* Reads the result of a list operation in a batch.  Its keys are appended to the result's `kvs`,
+ * after those of earlier operations.  fill_batch has allocated room for all of them. */
 static bool read_listed(struct result *result, const cJSON *json, struct holdfast_op_result *op)
 {
     struct holdfast_kv *kvs = (struct holdfast_kv *)result->public.kvs;
@@ -439,7 +446,9 @@ bool response_read_events(struct result *result, const struct cJSON *json,
     {
         struct holdfast_event *event = &events[change->n_events++];
         const char *type = tree_text(item, "type");
-        event->kv.revision = change->revision; /* unless the response overrides it */
+        /* By default an event has the revision of its line.  read_kv replaces that if the event
+         * names its own. */
+        event->kv.revision = change->revision;
         if (type == NULL || !read_kv(result, item, &event->kv))
             return false;
         event->deleted = strcmp(type, "delete") == 0;

@@ -1,4 +1,5 @@
-/* result_memory.c - a result owns everything it points to, in chunks freed together. */
+/* result_memory.c - the memory of results.  A result owns every string and array that it points to.
+ * They are allocated as chunks on a list, and holdfast_result_free frees all of them together. */
 #include "internal.h"
 
 #include <holdfast/client.h>
@@ -20,7 +21,8 @@ struct chunk {
         .oldest_time = "",                                                                         \
     }
 
-/* For each outcome; never freed or changed. */
+/* The results that are returned when memory runs out, indexed by enum holdfast_outcome.  They are
+ * never freed or changed. */
 static struct holdfast_result no_memory[] = {
     BLANK_RESULT(HOLDFAST_NO_MEMORY, HOLDFAST_NOT_APPLIED, "out of memory"),
     BLANK_RESULT(HOLDFAST_NO_MEMORY, HOLDFAST_APPLIED, "out of memory"),
@@ -58,7 +60,9 @@ void result_save(struct result *result, struct result *before)
     result->public.attempts = before->public.attempts;
 }
 
-/* A witness's refusal says less than another node's error, and more than no response. */
+/* Ranks how useful an error is to the user.  No response from a node ranks lowest.  Next comes the
+ * refusal of a witness, a member that has no data and refuses all reads and writes.  Any other
+ * error from a node ranks highest. */
 static int information(const struct holdfast_result *r)
 {
     return r->code[0] == '\0' ? 0 : strcmp(r->code, "witness") == 0 ? 1 : 2;
@@ -137,7 +141,8 @@ void holdfast_result_free(struct holdfast_result *r)
 {
     if (r == NULL || r == &no_memory[0] || r == &no_memory[1] || r == &no_memory[2])
         return;
-    struct result *result = (struct result *)r; /* its first member */
+    /* The cast is valid because `r` points to the first member of a `struct result`. */
+    struct result *result = (struct result *)r;
     free_contents(result);
     free(result);
 }

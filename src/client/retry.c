@@ -1,9 +1,12 @@
-/* retry.c - tries a request on node after node until it completes.
+/* retry.c - tries a request on one node after another, until it succeeds or must be given up.
  *
- * The central rule: a write that may have been applied is not sent again,
+ * A call proceeds in rounds.  Each round asks every known node once, and a growing pause separates
+ * the rounds.  The central rule is that a write that may have been applied is not sent again,
  * unless it has an idempotency key.
- * A node that is suspended, or that has no leader, would hold other writes until the deadline.
- * So a node that has not served lately is first asked whether it is ready, if there are others. */
+ *
+ * A node that is suspended, or that has no leader, would hold a write until the deadline, and leave
+ * its outcome unknown.  So if there are other nodes to choose from, a node that has not served
+ * lately is first asked whether it is ready (GET /readyz). */
 #include "internal.h"
 
 #include <holdfast/client.h>
@@ -13,28 +16,41 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* The state of one library call across all its attempts. */
 struct call {
     struct holdfast *db;
     const struct request *request;
     struct result *result;
     struct connection *connection;
-    const char *only; /* the node that the caller named, or NULL */
+    /* The only node that may be asked, if the application named one.  Otherwise NULL. */
+    const char *only;
     uint64_t deadline_ms;
-    uint64_t last_resort_ms; /* from then on nodes that are not ready are asked as well */
+    /* From this time on, shortly before the deadline, even nodes that report that they are not
+     * ready get the request. */
+    uint64_t last_resort_ms;
     struct write_key key;
-    bool dropped_key; /* the node refused it, which does not count as an attempt */
+    /* True if a node refused the idempotency key, so that the write is sent again without one.
+     * That second attempt is allowed even if the call is limited to one node. */
+    bool dropped_key;
     struct round round;
-    unsigned rounds; /* finished ones */
+    unsigned rounds; /* How many passes over all nodes have failed so far. */
     unsigned redirects;
-    char next[HOLDFAST_URL_MAX]; /* where a redirect points; "" if nowhere */
-    uint32_t wait_ms;            /* delay requested by the node */
-    unsigned untrusted;          /* TLS failures this round; waiting will not help */
+    /* The node that must be asked next, for example after a redirect, or "" if the choice is
+     * free. */
+    char next[HOLDFAST_URL_MAX];
+    uint32_t wait_ms; /* The pause that an overloaded node asked for in its Retry-After header. */
+    /* How many nodes failed because of TLS in this round.  If all did, the call gives up, because
+     * waiting does not repair a certificate. */
+    unsigned untrusted;
 };
 
 enum verdict { CALL_DONE, CALL_TRY_NEXT };
 
-/* Passing a dead name server takes as long as the default timeout, so the lookups of the first
- * round do not count.  Once a write may have been applied, its idempotency window is running. */
+/* Extends the deadline by the time that a name lookup took, but only during the first pass over the
+ * nodes.  Getting past a dead name server alone can take the whole default timeout.
+ *
+ * Once a write may have been applied, the deadline is fixed: the cluster keeps the idempotency key
+ * for a limited time, and a retry must arrive within it. */
 static void exclude_lookup(struct call *call, uint64_t lookup_ms)
 {
     if (call->rounds > 0 || call->key.outcome_unknown)
@@ -43,8 +59,9 @@ static void exclude_lookup(struct call *call, uint64_t lookup_ms)
     call->last_resort_ms += lookup_ms;
 }
 
-/* Updates the node list after an exchange.  `ready`: a response other than 503 means
- * that the node can serve. */
+/* Updates the known nodes and the leader after an exchange with `node`, and notes a redirect in
+ * `call->next`.  If `ready` is true, any response except a 503 also marks the node as ready to
+ * serve. */
 static void learn_from(struct call *call, const char *node, const struct exchange *exchange,
                        bool ready)
 {
@@ -73,7 +90,7 @@ static void learn_from(struct call *call, const char *node, const struct exchang
     pthread_mutex_unlock(&db->lock);
 }
 
-/* Nothing was sent. */
+/* Sets the result's error for a request that could not be sent to `node` at all. */
 static void report_unreachable(struct call *call, const char *node, const struct exchange *exchange)
 {
     if (exchange->untrusted) {
@@ -86,7 +103,8 @@ static void report_unreachable(struct call *call, const char *node, const struct
     }
 }
 
-/* No complete response arrived. */
+/* Sets the result's error and outcome for an exchange that ended without a complete response, and
+ * decides whether another node may be tried. */
 static enum verdict handle_failure(struct call *call, const char *node,
                                    const struct exchange *exchange)
 {
@@ -149,7 +167,8 @@ static enum verdict handle_error_response(struct call *call, const char *node, c
     if (!response_read_error(call->result, json, &retryable)) {
         if (!call->request->is_document)
             return handle_invalid_response(call, node, exchange->status);
-        /* Such as /health, whose 503 has its own body format. */
+        /* The body is not in Holdfast's error format, which is fine for a raw document.  For
+         * example, /health answers 503 with a body of its own. */
         result_error(call->result, HOLDFAST_SERVER_ERROR, "%s answered %d", node, exchange->status);
     }
     if (call->request->is_document && strcmp(r->code, "witness") != 0)
@@ -168,7 +187,7 @@ static enum verdict handle_response(struct call *call, const char *node, struct 
     struct result *result = call->result;
     struct holdfast_result *r = &result->public;
     r->http_status = exchange->status;
-    result->body = exchange->body; /* owned by the result from here */
+    result->body = exchange->body; /* The result takes ownership of the body. */
     r->json =
         holdfast_bytes(exchange->body.size == 0 ? "" : exchange->body.data, exchange->body.size);
     memset(&exchange->body, 0, sizeof(exchange->body));
@@ -203,7 +222,7 @@ static enum verdict handle_response(struct call *call, const char *node, struct 
     return verdict;
 }
 
-/* There is no other node to turn to. */
+/* Returns true if the call has no other node to fall back on. */
 static bool has_single_node(struct call *call)
 {
     pthread_mutex_lock(&call->db->lock);
@@ -212,16 +231,18 @@ static bool has_single_node(struct call *call)
     return alone;
 }
 
-/* Whether to send the request even to a node that is not ready. */
+/* Returns true if the request should be sent even to a node whose readiness check answered 503. */
 static bool accepts_unready_node(const struct call *call, uint64_t now)
 {
     const struct request *request = call->request;
-    /* Without ?timeout= a node does not wait for a leader, but responds immediately. */
+    /* A request without ?timeout= is answered at once even by a node without a leader.  So it costs
+     * little to try such a node, once the first pass has found no better one. */
     return request->any_node || now >= call->last_resort_ms ||
            (!request->takes_timeout && call->rounds > 0);
 }
 
-/* Records why a node was skipped, unless an earlier response is more informative. */
+/* Records in the result why `node` failed its readiness check.  If the result already holds a
+ * response from a node, that response is kept, because it says more. */
 static void report_unready(struct call *call, const char *node, const struct exchange *exchange)
 {
     struct result *result = call->result;
@@ -242,7 +263,9 @@ static void report_unready(struct call *call, const char *node, const struct exc
     }
 }
 
-/* Many clients that connect concurrently keep a node busy with handshakes. */
+/* Returns the connect timeout: `ms`, but no more than the `remaining` time.  For https it is raised
+ * to HANDSHAKE_MS, because a node is slow to answer while many clients do TLS handshakes at
+ * once. */
 static uint32_t time_to_connect(const char *node, uint32_t ms, uint32_t remaining)
 {
     uint32_t min_ms = url_is_https(node) ? HANDSHAKE_MS : 0;
@@ -250,7 +273,8 @@ static uint32_t time_to_connect(const char *node, uint32_t ms, uint32_t remainin
     return ms < remaining ? ms : remaining;
 }
 
-/* Only the head of the response is kept. */
+/* Sends GET /readyz to the node with a short timeout.  `out` gets the status and the headers, and
+ * the body is discarded. */
 static void ask_ready(struct call *call, const char *node, uint64_t now, struct exchange *out)
 {
     static const struct request ready = { .method = "GET", .target = "/readyz" };
@@ -258,7 +282,8 @@ static void ask_ready(struct call *call, const char *node, uint64_t now, struct 
     timeout = timeout < CHECK_MIN_MS   ? CHECK_MIN_MS
               : timeout > CHECK_MAX_MS ? CHECK_MAX_MS
                                        : timeout;
-    timeout <<= call->rounds < 5 ? call->rounds : 5; /* all may be slow, or far away */
+    /* Double the timeout in each round, because all nodes may be slow or far away. */
+    timeout <<= call->rounds < 5 ? call->rounds : 5;
     timeout = time_to_connect(node, timeout, remaining);
     if (timeout > remaining / 2)
         timeout = remaining / 2 + 1;
@@ -266,7 +291,8 @@ static void ask_ready(struct call *call, const char *node, uint64_t now, struct 
     buffer_free(&out->body);
 }
 
-/* Asks the node whether it is ready to serve. */
+/* Asks the node whether it is ready, and returns true if the request should be sent to it.
+ * Otherwise the result records why the node was skipped. */
 static bool check_node(struct call *call, const char *node, uint64_t now)
 {
     struct exchange exchange;
@@ -289,7 +315,9 @@ static enum verdict try_node(struct call *call, const char *node, uint64_t now)
     struct request request = *call->request;
     request.key = call->key.key[0] != '\0' ? &call->key : NULL;
     bool waits = strncmp(request.target, "/locks/", 7) == 0;
-    /* One unresponsive node must not use up the whole timeout of a read or a connect. */
+    /* One unresponsive node must not use up the whole timeout.  So if there are other nodes, a
+     * request that can be retried gets half of the remaining time, and connecting gets a
+     * quarter. */
     if (!alone && (!request.is_write || (request.key != NULL && !waits)) && remaining / 2 > 300)
         timeout = remaining / 2;
     uint32_t connect_ms = !alone && remaining / 4 > 200 ? remaining / 4 : remaining;
@@ -321,7 +349,9 @@ static uint32_t random_below(uint32_t n)
     return x % n;
 }
 
-/* Exponential backoff between rounds, half of it jitter.  False if the deadline comes first. */
+/* Sleeps before the next pass over the nodes, and resets the state of the pass.  The pause grows
+ * exponentially, and half of it is random.  Returns false, without sleeping, if the pause would
+ * reach the deadline. */
 static bool back_off(struct call *call)
 {
     uint32_t max_ms = call->rounds < 5 ? (uint32_t)BACKOFF_MIN_MS << call->rounds : BACKOFF_MAX_MS;
@@ -336,14 +366,16 @@ static bool back_off(struct call *call)
         return false;
     struct timespec time = { .tv_sec = pause_ms / 1000,
                              .tv_nsec = (long)(pause_ms % 1000) * 1000000 };
-    clock_nanosleep(CLOCK_MONOTONIC, 0, &time, NULL); /* cut short by a signal: no harm */
+    /* A signal may cut the sleep short, which only brings the next attempt forward. */
+    clock_nanosleep(CLOCK_MONOTONIC, 0, &time, NULL);
     call->rounds++;
     call->round.n_asked = 0;
     call->untrusted = 0;
     return true;
 }
 
-/* The node to ask next, or false when the deadline comes before another try. */
+/* Writes the URL of the node to ask next to `node`.  If all nodes have been asked, it first pauses
+ * and starts over.  Returns false if the call must give up. */
 static bool choose(struct call *call, char node[HOLDFAST_URL_MAX])
 {
     struct holdfast *db = call->db;
@@ -355,7 +387,8 @@ static bool choose(struct call *call, char node[HOLDFAST_URL_MAX])
         memcpy(node, call->next, HOLDFAST_URL_MAX);
         return true;
     }
-    /* Trying the other nodes immediately would not help an overloaded node. */
+    /* An overloaded node has asked for a pause.  Wait before any further attempt, because the other
+     * nodes would only forward the request to the same leader. */
     if (call->wait_ms > 0 && !back_off(call))
         return false;
     for (;;) {
@@ -374,8 +407,10 @@ static bool choose(struct call *call, char node[HOLDFAST_URL_MAX])
     }
 }
 
-/* A firewall may have dropped a pooled connection.  The request would wait there for its whole
- * timeout, and a write would end as unknown.  curl closes a connection that fails this check. */
+/* Tests a connection that has been idle for a while with a quick GET /readyz, because a firewall
+ * may have dropped it silently.  The real request would then wait for its whole timeout, and a
+ * write would end with an unknown outcome.  If the test fails, libcurl closes the connection, and
+ * the request gets a new one. */
 static void check_idle_connection(struct call *call, const char *node, uint64_t now)
 {
     uint64_t used_ms = call->connection->used_ms;
@@ -395,14 +430,17 @@ static bool is_ready(struct call *call, const char *node, uint64_t now)
     return true;
 }
 
-/* Do not retry a write just before the deadline: a known outcome would become unknown. */
+/* Returns true if there is time for another attempt.  A write is not retried just before the
+ * deadline: the retry would probably time out, and turn the certain outcome "not applied" into
+ * "unknown". */
 static bool in_time(const struct call *call, uint64_t now)
 {
     bool again = call->result->public.attempts > 0 && call->request->is_write;
     return now + (again ? WRITE_AGAIN_MIN_MS : 0) < call->deadline_ms;
 }
 
-/* One of the call's callbacks has forked, and this is the child. */
+/* Returns true if a callback of the application has forked during this call, and this process is
+ * the child. */
 static bool is_inherited(const struct call *call)
 {
     return fork_is_inherited(call->connection->generation);
@@ -427,7 +465,7 @@ static void run(struct call *call)
         result_error(call->result, HOLDFAST_TIMEOUT, "timed out before contacting a node");
 }
 
-/* ---- the members, so that a handle outlives its endpoints */
+/* ---- learning the members, so that a handle still works when its endpoints are gone */
 
 void learn_members(struct holdfast *db, struct result *info)
 {
@@ -448,8 +486,9 @@ void learn_members(struct holdfast *db, struct result *info)
     pthread_mutex_unlock(&db->lock);
 }
 
-/* Refreshes the member list when due, but not on the first call, so a single-use handle makes one
- * request.  Errors are ignored.  Returns the time spent on a lookup. */
+/* Fetches the list of members from one node if a refresh is due, and ignores errors.  A handle's
+ * first call never refreshes, so a program that makes one call sends one request.  Returns the
+ * milliseconds spent on name lookups, by which the caller extends its deadline. */
 static uint64_t refresh_members(struct holdfast *db, struct connection *connection,
                                 uint64_t deadline_ms)
 {
@@ -509,8 +548,9 @@ static bool call_init(struct call *call, const struct holdfast_call *asked,
     return call->connection != NULL;
 }
 
-/* A copy of a cancelled request may still be waiting at a node.  The result is that of the copy
- * that withdraws it. */
+/* Removes a cancelled lock request from the lock's queue, where an earlier attempt may still be
+ * waiting.  It sends the request again, with the same idempotency key but without waiting, which
+ * makes the node drop it.  The response becomes the call's result. */
 static void withdraw(struct call *call)
 {
     struct request request = *call->request;
@@ -540,7 +580,9 @@ void call_run(struct holdfast *db, const struct request *request, const struct h
     if (call.key.outcome_unknown && result->public.error != HOLDFAST_OK && !is_inherited(&call) &&
         request_is_cancelled(request))
         withdraw(&call);
-    if (is_inherited(&call)) { /* abandons the connection, and leaves the key to the parent */
+    /* This is the child of a fork.  The connection and the idempotency key belong to the parent, so
+     * neither is given back to the handle. */
+    if (is_inherited(&call)) {
         result_error(result, HOLDFAST_FORKED, "the call continues in the parent process only");
         result->public.outcome = request->is_write ? HOLDFAST_UNKNOWN : HOLDFAST_NOT_APPLIED;
         wipe_secret(call.key.token, sizeof(call.key.token));

@@ -1,6 +1,7 @@
-/* tls_errors.c - sets curl's TLS options, and explains TLS failures.
+/* tls_errors.c - sets libcurl's TLS options, and explains TLS failures.
  *
- * curl's messages are OpenSSL's.  Here they become one that says what would be right. */
+ * libcurl passes on OpenSSL's messages, which do not say what to do.  This file recognizes them by
+ * their wording, and replaces them with a plain message and a hint. */
 #include "internal.h"
 
 #include <holdfast/client.h>
@@ -39,16 +40,18 @@ bool tls_files_readable(const struct holdfast *db, char why[HOLDFAST_MESSAGE_MAX
     return false;
 }
 
-/* CURLOPT_SSLVERSION is not set, because any value would replace the system's lowest version, even
- * a higher one.  No downgrade is possible: a node never accepts less than TLS 1.2. */
+/* CURLOPT_SSLVERSION is deliberately not set.  Any value would override the system's minimum TLS
+ * version, even if the system demands a higher one.  This allows no downgrade, because a node never
+ * accepts less than TLS 1.2. */
 void tls_set_curl_options(CURL *curl, const struct holdfast *db)
 {
     if (db->cacert != NULL) {
         curl_easy_setopt(curl, CURLOPT_CAINFO, db->cacert);
-        /* Otherwise the system's authorities would be trusted as well. */
+        /* Clear the default directory of certificates, or the system's authorities would be trusted
+         * in addition to `cacert`. */
         curl_easy_setopt(curl, CURLOPT_CAPATH, NULL);
 #if LIBCURL_VERSION_NUM >= 0x075700
-        curl_easy_setopt(curl, CURLOPT_CA_CACHE_TIMEOUT, 0L /* the file may be replaced */);
+        curl_easy_setopt(curl, CURLOPT_CA_CACHE_TIMEOUT, 0L /* - +        curl_easy_setopt(curl, CURLOPT_CA_CACHE_TIMEOUT| Do not cache the authorities, because the file may be replaced while the program runs. */);
 #endif
     }
     if (db->cert != NULL) {
@@ -113,7 +116,8 @@ static bool explain_certificate(const struct holdfast *db, const char *node, str
 
 /* ---- plain text and TLS */
 
-/* Whether a TLS handshake with the port gets a response in TLS.  Sends nothing else. */
+/* Returns true if the port of the http:// URL `node` answers a TLS handshake.  No request is sent,
+ * so the certificate need not be verified. */
 static bool speaks_tls(const char *node)
 {
     char url[HOLDFAST_URL_MAX + 16], error[CURL_ERROR_SIZE] = "";
@@ -168,7 +172,8 @@ static bool explain_refusal(const struct holdfast *db, const char *node, struct 
                      "%s refuses the certificate in %.200s: %s", node, db->cert, reason);
 }
 
-/* Alerts that end a handshake; others may come after a request was served. */
+/* Returns true if libcurl's message names a TLS alert by which a node refuses the handshake.  Other
+ * alerts do not count, because they can arrive after the node has already applied the request. */
 static bool is_refusal(const char *error)
 {
     static const char *const alerts[] = { "alert certificate", "alert bad certificate",
@@ -196,7 +201,8 @@ bool tls_explain_failure(const struct holdfast *db, const char *node, CURLcode c
                          "compare MinProtocol and MaxProtocol in this machine's openssl.cnf with "
                          "the node's --tls-min-version",
                          "%s accepts no version of TLS that this machine allows", node);
-    if (code == CURLE_SSL_CACERT_BADFILE && db->cacert == NULL) /* the system has no authorities */
+    /* We named no file, so it is the system's list of authorities that is missing. */
+    if (code == CURLE_SSL_CACERT_BADFILE && db->cacert == NULL)
         return explain_untrusted(node, out);
     if (code == CURLE_SSL_CERTPROBLEM || code == CURLE_SSL_CACERT_BADFILE) {
         char reason[CURL_ERROR_SIZE];

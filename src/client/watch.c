@@ -1,7 +1,9 @@
-/* watch.c - a watch that outlives its connections.
+/* watch.c - holdfast_watch, which continues on another node when a connection breaks.
  *
- * Each request asks for the changes after the last complete revision.  Its response is read line by
- * line; when that ends with a transient error, the next request goes to another node. */
+ * Each GET /watch asks for the changes after the last revision that was received completely.  The
+ * response is an endless stream with one JSON object per line.  A large revision is split over
+ * several lines, which are merged before the application sees them.  When the stream ends with a
+ * transient error, the next request goes to another node. */
 #include "internal.h"
 
 #include <holdfast/client.h>
@@ -15,22 +17,33 @@ enum { PAUSE_MS = 20, HEARTBEAT_MS = 15 * 1000, HEARTBEAT_MAX_MS = SILENCE_MAX_S
 
 struct watching {
     const struct holdfast_watch *watch;
-    uint64_t next;     /* the first revision that was not fully received; 0: any */
-    uint64_t timeline; /* of `next`; 0: not known */
-    bool synced;       /* the initial listing is complete, or was not requested */
-    bool received;     /* a line of this response */
-    bool stopped;      /* at the caller's request */
-    bool malformed;    /* a line was malformed */
-    bool failed;       /* no memory */
+    /* The first revision that has not been received completely.  0 lets the node start at its next
+     * revision. */
+    uint64_t next;
+    /* The id of the cluster history that `next` belongs to, or 0 if it is not known.  It is sent
+     * when resuming, so that a rebuilt cluster, which reuses revisions, refuses the watch. */
+    uint64_t timeline;
+    /* True once all existing keys have been delivered, or if the application did not ask for
+     * them. */
+    bool synced;
+    bool received;  /* True if at least one line of the current response has arrived. */
+    bool stopped;   /* True if the application's callback has ended the watch. */
+    bool malformed; /* True if a line of the current response could not be understood. */
+    /* True if memory ran out or a line's events could not be read.  The watch then ends with
+     * HOLDFAST_NO_MEMORY. */
+    bool failed;
     struct buffer line;
-    cJSON *events;      /* of a revision that comes in several lines, or NULL */
-    struct result *end; /* why the node ended the response, or NULL */
-    bool is_transient;  /* that error is transient */
+    /* The events collected so far of a revision that spans several lines, or NULL. */
+    cJSON *events;
+    /* The error that the node sent as the last line of the response, or NULL. */
+    struct result *end;
+    bool is_transient; /* True if the node marked the error in `end` as retryable. */
 };
 
 /* ---- lines */
 
-/* Merges the line's events into those of the preceding lines. */
+/* Moves the events of the line `json` to `w->events`, after those of the revision's earlier
+ * lines. */
 static void merge_events(struct watching *w, cJSON *json)
 {
     cJSON *more = tree_get(json, "events");
@@ -53,7 +66,9 @@ static void deliver(struct watching *w, cJSON *json, uint64_t revision)
                                       .initial = tree_is_true(json, "initial"),
                                       .synced = tree_is_true(json, "synced") };
     char *text = NULL;
-    if (w->events != NULL) { /* the line, reassembled from its pieces */
+    /* The revision came in several lines.  Rebuild one line of JSON with all its events for
+     * `change.json`. */
+    if (w->events != NULL) {
         merge_events(w, json);
         cJSON_DeleteItemFromObjectCaseSensitive(json, "events");
         cJSON_AddItemToObject(json, "events", w->events);
@@ -72,7 +87,8 @@ static void deliver(struct watching *w, cJSON *json, uint64_t revision)
         holdfast_result_free(&memory->public);
 }
 
-/* False: stop reading this response. */
+/* Handles the complete line in `w->line`.  Returns false if the rest of the response must not be
+ * read. */
 static bool on_line(struct watching *w)
 {
     cJSON *json = cJSON_ParseWithLength(w->line.data, w->line.size);
@@ -138,7 +154,8 @@ static void write_target(const struct watching *w, struct buffer *target)
         buffer_format(target, "&timeline=%016llx", (unsigned long long)w->timeline);
 }
 
-/* One answer, to its end. */
+/* Sends one GET /watch, and delivers its changes until the response ends.  Returns the result of
+ * that request, or NULL if memory ran out. */
 static struct result *run_once(struct watching *w, struct holdfast *db,
                                const struct holdfast_call *call)
 {
@@ -159,7 +176,9 @@ static struct result *run_once(struct watching *w, struct holdfast *db,
         request.target = target.data;
         call_run(db, &request, call, result);
     }
-    if (result != NULL && w->end != NULL && w->is_transient) { /* continue at another node */
+    /* The node ended the watch with a transient error.  Mark the node as failed, so that the next
+     * request goes to another. */
+    if (result != NULL && w->end != NULL && w->is_transient) {
         pthread_mutex_lock(&db->lock);
         nodes_on_failure(&db->nodes, result->public.node, monotonic_ms());
         pthread_mutex_unlock(&db->lock);
@@ -176,7 +195,8 @@ static bool is_transient(enum holdfast_error error)
            error == HOLDFAST_UNREACHABLE || error == HOLDFAST_BROKEN_ANSWER;
 }
 
-/* The response has ended.  False: the watch ends too, with *result. */
+/* Called when a response has ended.  Returns true if the watch should continue with a new request.
+ * Otherwise *result is what holdfast_watch returns. */
 static bool should_reconnect(struct watching *w, struct result **result)
 {
     struct result *end = w->end;
@@ -199,7 +219,7 @@ static bool should_reconnect(struct watching *w, struct result **result)
         enum holdfast_error error = (*result)->public.error;
         again = again && (error == HOLDFAST_OK || w->malformed || is_transient(error));
     }
-    if (again) { /* avoid a busy loop if responses end immediately */
+    if (again) { /* Pause briefly, to avoid a busy loop if every response ends at once. */
         const struct timespec pause = { .tv_nsec = PAUSE_MS * 1000000 };
         clock_nanosleep(CLOCK_MONOTONIC, 0, &pause, NULL);
     }
