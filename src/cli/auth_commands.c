@@ -1,7 +1,8 @@
-/* auth_commands.c - holdfast role, token and whoami: access control.
+/* auth_commands.c - the commands role, token and whoami, which manage access control.
  *
- * A permission is one word: read:app/ for all keys that begin with app/, write=app/a for one key,
- * admin:members for what only administrators do.  It is printed as it is typed. */
+ * A permission is written as one word.  For example, read:app/ covers all keys that begin with
+ * app/, write=app/a covers one key, and admin:members allows membership changes.  Permissions are
+ * printed in the same form. */
 #include "session.h"
 
 #include <holdfast/client.h>
@@ -17,7 +18,7 @@
 
 enum { PERMISSION_TEXT_MAX = 2 * KEY_SIZE_MAX + 64 };
 
-/* Splits comma-separated names into an array. */
+/* Turns a list such as "a,b" into the JSON array ["a","b"].  The caller owns the array. */
 static cJSON *names_of(const char *list)
 {
     cJSON *array = cJSON_CreateArray();
@@ -34,7 +35,8 @@ static cJSON *names_of(const char *list)
 
 /* ---- permissions */
 
-/* read:PREFIX, write:PREFIX, read=KEY, write=KEY, admin:AREA,...; NULL after an error message. */
+/* Parses a permission such as read:PREFIX, write=KEY or admin:AREA,AREA into the JSON object that
+ * the API expects.  Prints an error and returns NULL if `word` is not a permission. */
 static cJSON *read_permission(const char *word)
 {
     size_t size = strcspn(word, ":=");
@@ -180,7 +182,8 @@ static void print_tokens(cJSON *json)
     client_print_rows(tokens, sizeof names / sizeof names[0], headings, names);
 }
 
-/* The secret alone goes to standard output, so that it can be redirected to a file. */
+/* Prints a new token.  Only its secret goes to standard output, so that it can be redirected to a
+ * file. */
 static void print_secret(const struct client_flags *flags, const struct holdfast_result *result)
 {
     cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);

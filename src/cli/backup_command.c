@@ -1,8 +1,11 @@
 /* backup_command.c - holdfast backup: downloads a snapshot from any node into a file.
  *
- * The file appears under its name only when it is complete, verified and flushed.  Its SHA-256 goes
- * into a second file.  After that it is reported to the cluster, and old backups are deleted
- * (backup_rotation.h). */
+ * The download goes to FILE.part, called the part file here.  It is renamed to FILE only when it is
+ * complete, verified and flushed, and its SHA-256 goes into FILE.sha256.  The command then reports
+ * the backup to the cluster.  With --keep, it finally deletes old backups by the rules in
+ * backup_rotation.h.
+ *
+ * Concurrent backups to the same file or directory take turns, by flock(2). */
 #include "interrupt.h"
 #include "session.h"
 
@@ -34,27 +37,36 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+/* The destination of one backup, and the state of its download. */
 struct target {
-    const char *file; /* NULL: standard output */
+    const char *file; /* The backup's final name, or NULL if it goes to standard output. */
     char part[SUMS_PATH_MAX];
     int fd;
     struct checksums *sums;
     struct holdfast_snapshot snapshot;
     char node[HOLDFAST_URL_MAX];
     uint64_t written;
-    const char *fault;               /* why the announced snapshot could not be restored; or NULL */
-    struct backup_position position; /* once the file is verified */
-    int code;                        /* errno of what failed here; 0: nothing */
-    bool cut;                        /* standard output cannot be rewound */
+    /* If the snapshot's headers already show that it could never be restored, this text says why.
+     * Otherwise it is NULL. */
+    const char *fault;
+    /* The backup's revision, and the id of the cluster history that it comes from.  verify() sets
+     * it. */
+    struct backup_position position;
+    int code; /* The errno of a failed write to the file, or 0. */
+    /* True if the download had to start over after part of it went to standard output, which cannot
+     * be rewound. */
+    bool cut;
 };
 
-/* ---- the sink */
+/* ---- the callbacks that receive the download */
 
 static bool on_begin(void *arg, const struct holdfast_snapshot *snapshot)
 {
     struct target *target = arg;
     if (target->file == NULL)
-        target->cut = target->written > 0; /* the previous node's transfer failed */
+        /* If bytes were written already, another node's transfer has failed, and the output is
+         * spoiled. */
+        target->cut = target->written > 0;
     else if (ftruncate(target->fd, 0) != 0 || lseek(target->fd, 0, SEEK_SET) != 0)
         target->code = errno;
     target->snapshot = *snapshot;
@@ -63,7 +75,8 @@ static bool on_begin(void *arg, const struct holdfast_snapshot *snapshot)
     target->written = 0;
     progress_line_clear();
     checksums_reset(target->sums);
-    /* Standard output cannot be verified afterwards, so it gets the check that needs no file. */
+    /* A file is verified completely after the download, but standard output cannot be read back.
+     * So check at least the snapshot's Raft index and term here. */
     if (target->file == NULL)
         target->fault = backup_file_check_index(snapshot->index, snapshot->term);
     return target->code == 0 && !target->cut && target->fault == NULL;
@@ -82,16 +95,18 @@ static bool on_data(void *arg, const void *data, size_t size)
     return true;
 }
 
-/* ---- taking turns */
+/* ---- taking turns with other backups */
 
-/* Some network file systems cannot lock; that counts as success. */
+/* Tries to lock the file without waiting.  Returns false only if another process holds the lock.
+ * Other errors count as success, because some network file systems cannot lock at all. */
 static bool try_lock(int fd)
 {
     return flock(fd, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK;
 }
 
-/* Waits until no other backup holds this directory or file.  Polls, because ThreadSanitizer runs no
- * signal handler while flock blocks. */
+/* Locks the file or directory `fd`, and waits while another backup holds it.  It polls instead of
+ * blocking in flock, because under ThreadSanitizer a blocked flock would keep the handler for
+ * Ctrl-C from running. */
 static void wait_for_lock(int fd, const char *path)
 {
     enum { POLL_US = 100 * 1000 };
@@ -107,7 +122,8 @@ static void wait_for_lock(int fd, const char *path)
 
 static const struct target *unfinished;
 
-/* False once a backup has renamed or deleted the open file. */
+/* Returns true if the path FILE.part still refers to the file that we have open.  Another backup
+ * may have renamed or deleted that file. */
 static bool is_part(const struct target *target)
 {
     struct stat opened, named;
@@ -115,14 +131,15 @@ static bool is_part(const struct target *target)
            opened.st_ino == named.st_ino;
 }
 
-/* Unless it is another backup's. */
+/* Deletes the temporary file FILE.part, unless another backup has locked or replaced it. */
 static void remove_part(const struct target *target)
 {
     if (try_lock(target->fd) && is_part(target))
         (void)unlink(target->part);
 }
 
-/* The node drops its snapshot when the connection closes. */
+/* Deletes the unfinished file and exits.  The node needs no message: it drops its snapshot when the
+ * connection closes. */
 static void on_interrupt(int number)
 {
     remove_part(unfinished);
@@ -135,8 +152,8 @@ static int refuse_file(const char *what, const char *file, int code)
                         shortage_strerror(code, file));
 }
 
-/* Waits for the backup that writes an existing part, and removes what is left.  The file is never
- * reused, because another user may own it or have it open.  Returns 0 or an errno. */
+/* Removes an existing FILE.part, after waiting for any backup that is still writing it.  We never
+ * reuse that file, because another user may own it or have it open.  Returns 0 or an errno. */
 static int clear_part(struct target *target)
 {
     target->fd = open(target->part, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
@@ -148,7 +165,8 @@ static int clear_part(struct target *target)
     return code;
 }
 
-/* An interrupt waits until the descriptor is stored, or it would leave the file behind. */
+/* Creates FILE.part with all signals blocked.  The signal handler needs `target->fd` to delete the
+ * file, so a signal before that assignment would leave the file behind. */
 static void create_part(struct target *target)
 {
     sigset_t all, before;
@@ -158,7 +176,8 @@ static void create_part(struct target *target)
     pthread_sigmask(SIG_SETMASK, &before, NULL);
 }
 
-/* Checks the backup's name, and the names of the two files that go with it. */
+/* Checks that FILE, FILE.part and FILE.sha256 may all be created or replaced.  Returns false with a
+ * message in `why`. */
 static bool check_names(const char *file, char *why)
 {
     static const char *const suffixes[] = { "", ".part", ".sha256" };
@@ -240,7 +259,8 @@ static int refuse_copy(const struct target *target, const char *fault)
                         target->node, fault);
 }
 
-/* Opens the download as `restore` will, and notes its position. */
+/* Opens the downloaded file with the same checks as `holdfast restore`, and stores its revision and
+ * cluster history in `target->position`.  Returns the exit status. */
 static int verify(struct target *target)
 {
     struct backup_file backup;
@@ -257,7 +277,8 @@ static int verify(struct target *target)
     return status;
 }
 
-/* Completes a sentence about protected backups: "kept 3 backups ...". */
+/* The reasons why an old backup must not be deleted or replaced.  Each text continues a message
+ * that ends in "a backup" or "3 backups". */
 static const char *const protections[] = {
     [BACKUP_OTHER_TIMELINE] =
         "from another timeline: this cluster does not descend from that data, "
@@ -268,8 +289,10 @@ static const char *const protections[] = {
     [BACKUP_UNREADABLE] = "that this program cannot read; holdfast doctor --backup=FILE says why",
 };
 
-/* A job that always writes to the same file with --force must not lose the only good backup either,
- * so the rule of the rotation applies.  A file that is not a backup is replaced as requested. */
+/* Refuses to overwrite an existing backup that may have data which the new one lacks, for example
+ * because the cluster has restarted empty.  Otherwise a nightly job with --force could destroy the
+ * only good backup.  A file that is not a backup is replaced as requested.  Returns the exit
+ * status. */
 static int check_replaced_backup(const struct target *target)
 {
     struct backup_position old;
@@ -286,7 +309,8 @@ static int check_replaced_backup(const struct target *target)
                         target->file, protections[fate]);
 }
 
-/* The backup is good even if the cluster does not learn of it. */
+/* Reports the finished backup to the cluster, which records the time for monitoring.  A failure is
+ * only a warning, because the backup itself is good. */
 static void record(struct session *session)
 {
     struct holdfast_result *result = holdfast_backup_verified(session->db, &session->call);
@@ -395,7 +419,8 @@ static int back_up_to_file(struct session *session, const char *file,
 
 /* ---- a directory of backups */
 
-/* Says why the backups with this fate were kept, and how to remove them. */
+/* Prints why the old backups whose entry in `fates` equals `fate` were not deleted, and the `rm`
+ * command that removes them. */
 static void report_protected(const char *folder, const struct stored_backup *backups, size_t n,
                              const enum backup_fate *fates, enum backup_fate fate)
 {

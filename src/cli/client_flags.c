@@ -1,4 +1,6 @@
-/* client_flags.c - the flags of the commands that speak to a cluster. */
+/* client_flags.c - the table of flags for all commands that talk to a cluster.  A name such as
+ * --force or --ttl can have several rows, because its meaning and help text depend on the
+ * command. */
 #include "session.h"
 
 #include <holdfast/client.h>
@@ -33,7 +35,7 @@ static bool read_key_ttl(const struct flag *flag, const char *text, void *at, ch
     return strcmp(text, "keep") == 0 || flag_duration(flag, text, at, why);
 }
 
-/* `at` is all of the flags. */
+/* Parses --output.  It sets two members, so `at` points to the whole `struct client_flags`. */
 static bool read_output(const struct flag *flag, const char *text, void *at, char *why)
 {
     struct client_flags *flags = at;

@@ -1,4 +1,6 @@
-/* commands.c - the table of the commands that speak to a cluster. */
+/* commands.c - the table of the commands that talk to a cluster.  Each row has the name, the
+ * arguments and the summary for --help, the accepted groups of flags, the least and the most
+ * arguments, and the function that runs the command. */
 #include "session.h"
 
 #include <holdfast/limits.h>

@@ -1,4 +1,6 @@
-/* confirm.c - previews a command and asks for confirmation. */
+/* confirm.c - shows what a destructive command would do, and asks whether to go ahead.  The command
+ * first sends its request as a dry run, and passes the description here.  Without a terminal, only
+ * --yes lets the command proceed. */
 #include "session.h"
 
 #include <holdfast/blob.h>
@@ -42,7 +44,9 @@ int client_confirm(struct session *session, const struct holdfast_result *previe
     client_note(session, preview);
     if (flags->json && flags->dry_run)
         client_print_json(preview);
-    else if (asks && !isatty(STDOUT_FILENO)) /* it belongs with the question */
+    /* Standard output is redirected, so print the description on standard error, where the user
+     * sees the question. */
+    else if (asks && !isatty(STDOUT_FILENO))
         fprintf(stderr, "%s\n", text);
     else if (asks || !flags->json)
         puts(text);

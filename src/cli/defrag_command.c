@@ -30,10 +30,11 @@ struct run {
     struct target targets[HOLDFAST_NODES_MAX];
     size_t n;
     struct json report;
-    int status; /* of the last failure */
+    int status; /* The exit status of the last failure, or COMMAND_OK if no node has failed. */
 };
 
-/* With JSON output there is one document for all nodes. */
+/* Adds a node's failure to the JSON report, which is printed at the end as one document for all
+ * nodes. */
 static void record_failure(struct run *run, const char *url, const char *message)
 {
     json_open(&run->report, NULL, '{');
@@ -68,7 +69,9 @@ static bool is_hung(const struct holdfast_result *info, const char *id)
     return hung;
 }
 
-/* A node that does not respond is skipped here, within the usual timeout. */
+/* Asks the node at `url` for its status, and adds it to the nodes to defragment.  A node that does
+ * not respond is skipped here, after the usual timeout instead of the one hour of a defrag
+ * request. */
 static void add_target(struct run *run, const struct holdfast_result *info, const char *url)
 {
     struct holdfast_call call = run->session->call;
@@ -85,7 +88,7 @@ static void add_target(struct run *run, const struct holdfast_result *info, cons
         fail(run, url, result);
         return;
     }
-    bool is_new = true; /* a node may have two names */
+    bool is_new = true; /* Two URLs can lead to the same node, so compare the ids. */
     for (size_t i = 0; i < run->n; i++)
         is_new = is_new && strcmp(run->targets[i].id, result->status->id) != 0;
     if (is_hung(info, result->status->id)) {
@@ -121,7 +124,8 @@ struct monitor {
     atomic_bool stop;
 };
 
-/* The request has no response until it ends, so a thread polls the node's status. */
+/* This thread polls the node's status and prints the progress.  The defrag request itself returns
+ * nothing until it has finished. */
 static void *show_progress(void *arg)
 {
     struct monitor *monitor = arg;
@@ -143,7 +147,8 @@ static void *show_progress(void *arg)
     return NULL;
 }
 
-/* False: the node may still be at work, so the next one must not begin. */
+/* Defragments one node, and reports the result.  Returns false if the node may still be
+ * defragmenting, in which case the next node must not begin. */
 static bool defragment(struct run *run, const char *url)
 {
     struct holdfast_call call = run->session->call;
@@ -177,7 +182,9 @@ static void defragment_all(struct run *run)
                 return;
 }
 
-/* Skips endpoints that are not members, such as unused addresses of the default list. */
+/* Chooses the nodes to defragment: all members that have data, or the endpoints with
+ * --only-endpoints.  The member list is preferred because the default endpoints may include unused
+ * addresses. */
 static void find_targets(struct run *run, const struct holdfast_result *info)
 {
     char urls[HOLDFAST_NODES_MAX][HOLDFAST_URL_MAX];
@@ -200,7 +207,8 @@ int client_defrag(struct session *session, int argc, char **argv)
     if (info->error != HOLDFAST_OK)
         return client_fail(session, info);
     struct run run = { .session = session, .json = session->flags.json, .status = COMMAND_OK };
-    session->flags.json = false; /* failures go into the report */
+    /* Keep client_fail from printing JSON of its own.  Failures go into `run.report` instead. */
+    session->flags.json = false;
     json_init_object(&run.report);
     json_open(&run.report, "nodes", '[');
     find_targets(&run, info);

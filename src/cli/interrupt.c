@@ -44,5 +44,7 @@ void interrupt_exit(int number)
     signal(number, SIG_DFL);
     sigprocmask(SIG_UNBLOCK, &set, NULL);
     raise(number);
-    _exit(128 + number); /* process 1 of a container does not get its own signal */
+    /* Process 1 of a container survives the raise, because the kernel does not apply default signal
+     * actions to it.  Exit with the status that a shell shows for this signal. */
+    _exit(128 + number);
 }

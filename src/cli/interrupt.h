@@ -1,18 +1,22 @@
-/* interrupt.h - the signals that ask a command to end: SIGINT, SIGTERM, SIGHUP and SIGQUIT.  A
- * command that holds something gives it up first.  Under nohup(1), SIGHUP stays ignored. */
+/* interrupt.h - the signals that ask a command to end: SIGINT, SIGTERM, SIGHUP and SIGQUIT.
+ *
+ * A command catches them if it must clean up first, for example to release a lock or to delete a
+ * partial file.  Under nohup(1), SIGHUP stays ignored. */
 #ifndef CLI_INTERRUPT_H
 #define CLI_INTERRUPT_H
 
 #include <signal.h>
 
-/* Adds them to the set. */
+/* Adds the four signals to `set`, but leaves out SIGHUP if it is being ignored. */
 void interrupt_add_signals(sigset_t *set);
 
-/* Sets their handler until interrupt_restore.  The calls do not nest. */
+/* interrupt_catch installs `handler` for these signals, and interrupt_restore puts the previous
+ * handlers back.  The calls must not nest. */
 void interrupt_catch(void (*handler)(int number));
 void interrupt_restore(void);
 
-/* Ends the process by this signal, so that its parent sees the cause.  Safe in a handler. */
+/* Ends the process by the signal `number`, so that its parent sees the cause.  A signal handler may
+ * call this function. */
 _Noreturn void interrupt_exit(int number);
 
 #endif

@@ -1,5 +1,5 @@
-/* kv_commands.c - the commands get, put, touch, delete and list.  list fetches page after page, and
- * prints each as it arrives. */
+/* kv_commands.c - the commands get, put, touch, delete and list.  Each is a thin layer over one
+ * call of libholdfast.  `list` fetches page after page, and prints each page as it arrives. */
 #include "session.h"
 
 #include <holdfast/blob.h>
@@ -97,7 +97,7 @@ bool client_changed_keys(const struct client_flags *flags, const char *command, 
                          command);
 }
 
-/* Counts the keys instead. */
+/* Implements `delete --dry-run`: reads how many keys would be deleted, and prints that number. */
 static int preview_delete(struct session *session, struct holdfast_bytes key)
 {
     struct holdfast_range range = HOLDFAST_RANGE_INIT;
@@ -167,7 +167,8 @@ static struct slice slice_from(struct holdfast_bytes bytes)
     return slice_of(bytes.data, bytes.size);
 }
 
-/* Keys and prefixes, merged in the order of the list. */
+/* Prints one line for each key and each prefix of a page.  They arrive in two sorted arrays, which
+ * are merged here into one order. */
 static void print_lines(const struct client_flags *flags, const struct holdfast_result *page)
 {
     for (size_t k = 0, p = 0; k < page->n_kvs || p < page->n_prefixes; putchar('\n')) {
@@ -187,7 +188,8 @@ static void print_lines(const struct client_flags *flags, const struct holdfast_
     }
 }
 
-/* The document's "prefixes" and "prefixes_b64" follow the keys of all pages. */
+/* Collects the page's prefixes, because the JSON output prints them only after the keys of all
+ * pages.  arrays[0] gets the text prefixes, and arrays[1] those that need base64. */
 static void keep_prefixes(struct json arrays[2], const struct holdfast_result *page)
 {
     for (size_t i = 0; i < page->n_prefixes; i++) {

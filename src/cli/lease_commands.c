@@ -1,4 +1,5 @@
-/* lease_commands.c - holdfast lease: grant, keep alive, revoke and list. */
+/* lease_commands.c - holdfast lease, which lists, grants, renews or revokes leases.  Each
+ * subcommand sends one request, so `keepalive` renews a lease only once. */
 #include "session.h"
 
 #include <holdfast/blob.h>
@@ -48,7 +49,9 @@ int client_lease(struct session *session, int argc, char **argv)
         if (!value_duration(argv[1], LEASE_TTL_MIN_MS, LEASE_TTL_MAX_MS, &ms, why))
             return usage_error("%s", why);
         cJSON *body = cJSON_CreateObject();
-        snprintf(ttl, sizeof ttl, "%llums", (unsigned long long)ms); /* the API has no unit "d" */
+        /* Send milliseconds, because the user may write days ("2d"), which the API does not
+         * accept. */
+        snprintf(ttl, sizeof ttl, "%llums", (unsigned long long)ms);
         cJSON_AddStringToObject(body, "ttl", ttl);
         return client_show_parsed(session, client_request(session, "POST", "/leases", body),
                                   print_id);

@@ -1,9 +1,13 @@
 /* lock_command.c - holdfast lock NAME [-- COMMAND ARG...]: runs a command while this process holds
  * a lock.
  *
- * libholdfast renews the lock.  If that fails, the command is asked to exit when a quarter of the
- * time to live is left, and killed before another client can acquire the lock.  Nothing that can
- * block comes before that: no message, no request, and no wait for a process. */
+ * libholdfast renews the lock.  If renewals fail, the command gets SIGTERM when a quarter of the
+ * lock's time to live is left, and SIGKILL before another client can acquire the lock.  These
+ * signals must not be late.  So once the lock is lost, this process does nothing that can block,
+ * such as printing a message or sending a request, until it has sent them.
+ *
+ * Without a command, the process prints the fencing token and holds the lock until a signal
+ * arrives. */
 #include "interrupt.h"
 #include "session.h"
 
@@ -28,9 +32,12 @@
 #include <unistd.h>
 
 enum {
-    REVOKED_MS = 1000, /* time for the command to exit after the lock is revoked */
-    CHECK_MS = 250,    /* timers stop while the machine is suspended */
-    POLL_MS = 10,      /* polling interval for leftover processes */
+    /* If the lock is revoked, the command has this long between SIGTERM and SIGKILL. */
+    REVOKED_MS = 1000,
+    /* The longest wait between two checks of the lock.  A single long wait could end too late,
+     * because its timer stops while the machine is suspended. */
+    CHECK_MS = 250,
+    POLL_MS = 10, /* How often to check whether the command's remaining processes have exited. */
     REPORT_EVERY_MS = 60 * 1000,
     NOT_RUN = 127,
 };
@@ -39,19 +46,25 @@ struct lock {
     struct holdfast_lease *lease;
     char token[24];
     atomic_bool lost, revoked;
-    pid_t child;      /* 0: none */
-    uint64_t kill_ms; /* 0: it was not asked to exit */
-    bool ended;       /* the child; its descendants may still run */
-    bool interrupted; /* by a signal */
+    pid_t child; /* The process that runs the command, or 0 if there is no command. */
+    /* When the command's processes get SIGKILL.  It is 0 until they have been sent SIGTERM. */
+    uint64_t kill_ms;
+    bool ended; /* True once `child` has exited.  Its descendants may still run. */
+    /* True if the command died by a signal, or if this process was asked to end.  The command's
+     * remaining processes are then terminated too. */
+    bool interrupted;
     uint64_t next_report_ms;
     sigset_t signals, mask_before;
 };
 
 /* ---- the lock */
 
-static volatile sig_atomic_t cancelled_by; /* a signal that came before the lock was held */
+/* The number of a signal that arrived while we waited for the lock, or 0. */
+static volatile sig_atomic_t cancelled_by;
 
-/* A second interrupt does not wait for the cluster.  A closed terminal may send SIGHUP twice. */
+/* The first signal cancels the wait for the lock, which involves a request to the cluster.  A
+ * second signal exits at once.  SIGHUP does not count as a second one, because a closed terminal
+ * may send it twice. */
 static void on_interrupt(int number)
 {
     if (cancelled_by != 0 && number != SIGHUP)
@@ -65,13 +78,14 @@ static bool is_cancelled(void *arg)
     return cancelled_by != 0;
 }
 
-/* On the library's thread. */
+/* libholdfast calls this function on one of its own threads, so it only sets atomic flags and wakes
+ * the main thread. */
 static void on_lock_lost(void *arg, bool revoked)
 {
     struct lock *lock = arg;
     lock->revoked = revoked;
     lock->lost = true;
-    kill(getpid(), SIGCHLD); /* wakes hold() */
+    kill(getpid(), SIGCHLD); /* The main thread waits for SIGCHLD in hold(). */
 }
 
 static void on_retry(void *arg, const char *why)
@@ -83,8 +97,9 @@ static void on_retry(void *arg, const char *why)
     fprintf(stderr, "holdfast: %s; waiting for the cluster\n", why);
 }
 
-/* A wait without a limit begins only if the cluster serves a read within --timeout.  Other errors
- * are left to the request for the lock. */
+/* Checks that the cluster serves a read within --timeout, before we wait for the lock without a
+ * limit.  Returns COMMAND_OK unless the cluster is unavailable.  Other errors are ignored here,
+ * because the request for the lock will report them. */
 static int check_cluster(struct session *session, const char *name)
 {
     char prefix[LOCK_NAME_MAX + 2];
@@ -113,8 +128,9 @@ static int fail_held(struct session *session, struct holdfast_result *result)
     return client_fail_with(session, result, hint);
 }
 
-/* COMMAND_OK, or the exit status after a message.  Blocks the signals that hold() waits for; an
- * interrupt before that ends the process. */
+/* Waits for the lock.  Returns COMMAND_OK, or prints an error and returns the exit status.  If a
+ * signal interrupts the wait, the process exits.  On return, the signals in `lock->signals` are
+ * blocked, so that hold() can wait for them. */
 static int acquire(struct lock *lock, struct session *session, const char *name)
 {
     const struct client_flags *flags = &session->flags;
@@ -154,7 +170,9 @@ static void *write_line(void *line)
     return NULL;
 }
 
-/* The output may block.  So it has its own thread, and avoids stdio, which exit() would flush. */
+/* Prints the fencing token from a separate thread, because standard output may block, and the main
+ * thread must keep watching the lock.  The thread avoids stdio, because exit() would block on
+ * flushing it.  Returns false if the thread cannot start. */
 static bool print_token(const struct lock *lock)
 {
     static char line[sizeof lock->token + 1];
@@ -175,11 +193,13 @@ static bool print_token(const struct lock *lock)
 
 enum { DEPTH_MAX = 1024, INHERITED_MAX = 64, FOUND_MAX = 32768 };
 
-/* Children from before exec, such as the tee of `> >(tee log)`, are not the command's. */
+/* The children that this process had before it started the command, and which must not be
+ * signalled.  A shell can leave such children across exec, for example the tee of `> >(tee
+ * log)`. */
 static pid_t inherited[INHERITED_MAX];
 static size_t n_inherited;
 
-/* 0: unknown. */
+/* Returns the parent of a process according to /proc, or 0 if it cannot be read. */
 static pid_t parent_of(pid_t pid)
 {
     char text[256];
@@ -189,7 +209,8 @@ static pid_t parent_of(pid_t pid)
         return 0;
     text[fread(text, 1, sizeof text - 1, file)] = '\0';
     fclose(file);
-    const char *end = strrchr(text, ')'); /* "pid (name) S parent" */
+    /* The line has the form "pid (name) S parent", and the name may itself contain parentheses. */
+    const char *end = strrchr(text, ')');
     return end != NULL && strlen(end) > 4 ? (pid_t)strtol(end + 4, NULL, 10) : 0;
 }
 
@@ -211,7 +232,8 @@ static size_t find_descendants(pid_t *found, size_t max)
 {
     char self[24] = "";
     size_t n = 0;
-    /* The /proc of another namespace has different pids. */
+    /* If /proc belongs to another pid namespace, its pids would name the wrong processes, so give
+     * up. */
     if (readlink("/proc/self", self, sizeof self - 1) < 0 || strtol(self, NULL, 10) != getpid())
         return 0;
     DIR *all = opendir("/proc");
@@ -226,7 +248,8 @@ static size_t find_descendants(pid_t *found, size_t max)
     return n;
 }
 
-/* Signals all but `except`, and returns how many were reached.  Signal 0 only counts. */
+/* Sends `signal` to all descendants of this process but `except`, and returns how many it reached.
+ * With signal 0, it only counts them. */
 static size_t descendants_signal(int signal, pid_t except)
 {
     static pid_t found[FOUND_MAX];
@@ -242,13 +265,15 @@ static bool start(struct lock *lock, char **argv)
 {
     pid_t parent = getpid();
     n_inherited = find_descendants(inherited, INHERITED_MAX);
-    prctl(PR_SET_CHILD_SUBREAPER, 1); /* the command's orphans become children of this process */
+    /* Adopt the command's orphans, so that they remain our descendants and can be signalled. */
+    prctl(PR_SET_CHILD_SUBREAPER, 1);
     lock->child = fork();
     if (lock->child == 0) {
         sigprocmask(SIG_SETMASK, &lock->mask_before, NULL);
         signal(SIGPIPE, SIG_DFL);
         signal(SIGXFSZ, SIG_DFL);
-        prctl(PR_SET_PDEATHSIG, SIGKILL); /* only this process renews the lock */
+        /* If the parent dies, nothing renews the lock any more, so the command must die too. */
+        prctl(PR_SET_PDEATHSIG, SIGKILL);
         if (getppid() != parent)
             _exit(NOT_RUN);
         setenv("HOLDFAST_LOCK_TOKEN", lock->token, 1);
@@ -262,7 +287,8 @@ static bool start(struct lock *lock, char **argv)
     return lock->child > 0;
 }
 
-/* True: the command has exited.  Also reaps its orphans. */
+/* Reaps all children that have exited, including adopted orphans.  Returns true if the command
+ * itself has exited, and stores its exit status in *status when it reaps it. */
 static bool has_ended(struct lock *lock, int *status)
 {
     int how;
@@ -278,11 +304,14 @@ static bool has_ended(struct lock *lock, int *status)
 
 static void signal_all(const struct lock *lock, int signal)
 {
-    kill(lock->child, signal); /* first, or a shell would run its next command */
+    /* Signal the command before its children.  If it is a shell and a child died first, it would go
+     * on to run its next line. */
+    kill(lock->child, signal);
     descendants_signal(signal, lock->child);
 }
 
-/* Terminates the processes left by an interrupted command. */
+/* Ends the processes that the command leaves behind when it was interrupted or the lock is lost.
+ * They get SIGTERM, and SIGKILL at `lock->kill_ms`. */
 static void end_descendants(struct lock *lock)
 {
     int status;
@@ -301,7 +330,9 @@ static void end_descendants(struct lock *lock)
     }
 }
 
-/* How long the command may still run, as far as is known; 0: it has been killed. */
+/* If the lock is lost, sends SIGTERM to the command's processes, and SIGKILL once their time is up.
+ * Returns how many milliseconds may pass before the next call.  Returns 0 if the caller must stop
+ * waiting, because the command was killed or there is none. */
 static uint64_t enforce(struct lock *lock)
 {
     if (!lock->lost)
@@ -320,8 +351,11 @@ static uint64_t enforce(struct lock *lock)
     return 0;
 }
 
-/* A stopped process renews nothing.  So the command stops first, and continues only with the lock.
- * Without a command the user of the lock is unknown, so this process keeps running. */
+/* Handles a stop signal such as Ctrl-Z.  A stopped process cannot renew the lock, so this function
+ * stops the command first, and then this process.  After SIGCONT, the command continues only if the
+ * lock is still held.
+ *
+ * Without a command, we cannot stop whatever relies on the lock, so the signal is ignored. */
 static void suspend(struct lock *lock, int signal)
 {
     sigset_t only;
@@ -329,11 +363,14 @@ static void suspend(struct lock *lock, int signal)
         return;
     kill(lock->child, SIGSTOP);
     for (size_t before = 0, n; (n = descendants_signal(SIGSTOP, 0)) != before;)
-        before = n; /* one may have forked meanwhile */
+        /* Repeat until the count is stable, because a process may have forked before it was
+         * stopped. */
+        before = n;
     sigemptyset(&only);
     sigaddset(&only, signal);
     raise(signal);
-    sigprocmask(SIG_UNBLOCK, &only, NULL); /* returns after SIGCONT */
+    /* Unblocking delivers the pending signal, so the process stops here until SIGCONT. */
+    sigprocmask(SIG_UNBLOCK, &only, NULL);
     sigprocmask(SIG_BLOCK, &only, NULL);
     if (holdfast_lease_left_ms(lock->lease) > 0)
         signal_all(lock, SIGCONT);
@@ -341,7 +378,8 @@ static void suspend(struct lock *lock, int signal)
         lock->lost = true;
 }
 
-/* Waits for the command to exit or, without a command, for a signal. */
+/* Waits until the command exits or the lock is lost, and forwards signals to the command meanwhile.
+ * Without a command, it waits for a signal instead.  Returns the command's exit status. */
 static int hold(struct lock *lock)
 {
     int status = COMMAND_OK;
@@ -362,7 +400,9 @@ static int hold(struct lock *lock)
             return COMMAND_OK;
         bool ends = signal == SIGTERM || signal == SIGINT || signal == SIGQUIT;
         lock->interrupted |= ends;
-        if (info.si_code == SI_KERNEL) /* from the terminal: it has reached the command, too */
+        /* The terminal sent this signal to the whole process group, so the command already has
+         * it. */
+        if (info.si_code == SI_KERNEL)
             continue;
         if (ends)
             signal_all(lock, signal);
@@ -377,8 +417,9 @@ static void on_alarm(int number)
     (void)number;
 }
 
-/* Without a command, only the exit reports the loss.  So a timer interrupts a message that blocks,
- * and the lease is left to expire. */
+/* Reports that the lock is lost, and exits.  If there is no command, our exit is what tells the
+ * user of the lock to stop, so it must not be delayed.  A timer therefore interrupts the message if
+ * standard error blocks, and the lease is left to expire instead of being revoked. */
 static _Noreturn void exit_lost(const struct lock *lock)
 {
     const struct timeval tick = { .tv_usec = POLL_MS * 1000 };

@@ -1,4 +1,7 @@
-/* main.c - finds the subcommand and runs it. */
+/* main.c - the entry point of the `holdfast` program, which finds the subcommand and runs it.
+ *
+ * The subcommand is normally the first argument.  It may also follow its flags, as in `holdfast
+ * --endpoints=db1 get a`, or be named by -mode, as in `holdfast -mode=server`. */
 #include "demo/demo.h"
 #include "session.h"
 
@@ -49,7 +52,8 @@ static int version_command(int argc, char **argv)
 
 static int help_command(int argc, char **argv);
 
-/* The other commands are client commands (commands.c). */
+/* The commands that run a node or are tools of their own.  Commands such as `get` and `put`, which
+ * share a session with a cluster, are in the table in commands.c. */
 static const struct subcommand commands[] = {
     { "server", "run a node", server_command },
     { "demo", "run a cluster on this machine, with commands to try", demo_command },
@@ -95,7 +99,7 @@ static const struct subcommand *find_command(const char *name)
     return NULL;
 }
 
-/* argv[0] names the command. */
+/* Runs the command that argv[0] names, and returns its exit status. */
 static int run(int argc, char **argv)
 {
     const struct client_command *client = client_command_find(client_commands, argv[0]);
@@ -127,7 +131,8 @@ static int help_command(int argc, char **argv)
     return COMMAND_OK;
 }
 
-/* Removes -mode from the arguments and returns its value, or NULL. */
+/* Removes `-mode=VALUE` or `-mode VALUE` from the arguments, and returns the value.  Returns NULL
+ * if there is no such flag. */
 static const char *take_mode(int *argc, char **argv)
 {
     for (int i = 1; i < *argc && strcmp(argv[i], "--") != 0; i++) {
@@ -152,8 +157,8 @@ static bool may_take_value(const char *word)
     return word[0] == '-' && value == NULL && (flag == NULL || flag->argument != NULL);
 }
 
-/* `holdfast --endpoints=db1 get a`: the command moves before its flags.  A flag's value may be a
- * separate argument, and is not a command name. */
+/* Handles a command that follows its flags, as in `holdfast --endpoints=db1 get a`, by moving the
+ * command's name to the front.  Words that may be the value of the flag before them are skipped. */
 static int run_command_after_flags(int argc, char **argv)
 {
     for (int i = 1; i < argc; i++) {
@@ -163,17 +168,20 @@ static int run_command_after_flags(int argc, char **argv)
             argv[1] = word;
             return run(argc - 1, argv + 1);
         }
-        /* A later word is not the command: `alarm list` must not run `list alarm`. */
+        /* This word is neither a flag nor a flag's value, so it was meant as the command.  Do not
+         * search further, or `alarm list` would run `list alarm`. */
         if (word[0] != '-' && !may_take_value(argv[i - 1]))
             return unknown_command(word, argv[i + 1]);
     }
-    /* For etcd's unit file in which only the program was replaced. */
+    /* There are flags but no command.  They may come from etcd's service file, with only the
+     * program replaced by holdfast, so explain any etcd flags among them. */
     etcd_settings_explain_flags(argc, argv);
     return usage_error(
         "a command is required: holdfast server, holdfast demo, ...; see: holdfast help");
 }
 
-/* `holdfast -mode=server -id=node1 ...`: the mode names the command. */
+/* Handles arguments that begin with a flag.  If one of them is -mode, as in `holdfast -mode=server
+ * -id=node1`, the mode selects the command. */
 static int run_mode(int argc, char **argv)
 {
     static char server[] = "server", shell[] = "shell", demo[] = "demo";
@@ -201,23 +209,27 @@ static int run_any(int argc, char **argv)
     return run_mode(argc, argv);
 }
 
-/* A process inherits closed descriptors, blocked signals and ignored signals from its parent.  An
- * ignored SIGHUP stays, because nohup asks for that. */
+/* Undoes what the parent process may have left behind: closed standard descriptors, blocked
+ * signals, and an ignored SIGCHLD.  An ignored SIGHUP stays ignored, because nohup relies on
+ * that. */
 static void reset_inherited_state(void)
 {
     sigset_t none;
     descriptors_occupy_standard();
     sigemptyset(&none);
     sigprocmask(SIG_SETMASK, &none, NULL);
-    signal(SIGCHLD, SIG_DFL); /* while it is ignored, `lock` never learns that its command ended */
+    /* While SIGCHLD is ignored, `holdfast lock` would never learn that its child has ended. */
+    signal(SIGCHLD, SIG_DFL);
 }
 
 int main(int argc, char **argv)
 {
     reset_inherited_state();
-    /* Writing to a closed peer or pipe fails with EPIPE. */
+    /* A write to a closed socket or pipe should fail with EPIPE instead of killing the process. */
     signal(SIGPIPE, SIG_IGN);
-    signal(SIGXFSZ, SIG_IGN); /* the write fails instead, and its message names the limit */
+    /* Likewise, a write beyond the file size limit (ulimit -f) should fail with an error that we
+     * can explain. */
+    signal(SIGXFSZ, SIG_IGN);
     log_detect_journal();
     mapped_files_watch();
     if (argc < 2) {

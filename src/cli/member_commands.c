@@ -1,4 +1,6 @@
-/* member_commands.c - holdfast member and holdfast leader: membership and leadership. */
+/* member_commands.c - the commands member and leader, which list, add, remove, promote and replace
+ * members, and transfer leadership.  The cluster checks and makes each change.  This file sends the
+ * request and tells the operator what to do next. */
 #include "session.h"
 
 #include <holdfast/client.h>
@@ -9,7 +11,8 @@
 #include <stdio.h>
 #include <string.h>
 
-/* The role also shows any pending change to the member. */
+/* Extends the member's "role" for display, as in "learner, replaces X" or "learner, stays" for a
+ * learner that will not be promoted. */
 static void explain_role(cJSON *member)
 {
     char text[80];
@@ -43,7 +46,9 @@ static bool is_unreachable(const cJSON *status, const cJSON *member)
     return false;
 }
 
-/* Only a leader judges health, but any node knows which members it cannot connect to. */
+/* Sets each member's "health" when no leader has answered.  Only a leader judges health, but any
+ * node knows which members it cannot connect to.  Those are shown as "down", and the others as
+ * "unknown". */
 static void fill_health(struct session *session, const char *node, cJSON *members)
 {
     struct holdfast_call call = session->call;
@@ -77,7 +82,8 @@ int client_show_members(struct session *session, struct holdfast_result *result,
     return client_show(session, result, NULL);
 }
 
-/* The response to a change lists the new members. */
+/* Returns true if only one member with data is left after a membership change.  The response in
+ * `result` lists the new members. */
 static bool leaves_one_copy(const struct holdfast_result *result)
 {
     cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size), *member;
@@ -91,7 +97,8 @@ static bool leaves_one_copy(const struct holdfast_result *result)
     return copies == 1;
 }
 
-/* Prints `done`, if any, when the change has succeeded.  Frees the result. */
+/* Reports the result of a membership change, frees it, and returns the exit status.  On success,
+ * prints the text `done` unless that is NULL. */
 static int show_change(struct session *session, struct holdfast_result *result, const char *done)
 {
     if (result->error != HOLDFAST_OK && result->outcome == HOLDFAST_UNKNOWN)
@@ -103,7 +110,8 @@ static int show_change(struct session *session, struct holdfast_result *result, 
     return status;
 }
 
-/* {"name": "value"} and perhaps {"learner": true} with it. */
+/* Returns a JSON object with the string member `name` set to `value`.  If `learner` is true, the
+ * object also has "learner": true. */
 static cJSON *body_of(const char *name, const char *value, bool learner)
 {
     cJSON *json = cJSON_CreateObject();
@@ -113,8 +121,9 @@ static cJSON *body_of(const char *name, const char *value, bool learner)
     return json;
 }
 
-/* The command that starts a new member.  Where clients need TLS or a token, the node needs the
- * other members' settings, or it would serve all data to everybody. */
+/* Writes to `out` the command line with which the operator starts the new member.  If this client
+ * needed TLS or a token, the text also asks for the other members' security settings.  Without
+ * them, the new node would serve all data to anyone. */
 static void write_start(struct session *session, const char *raft_addr, char *out, size_t size)
 {
     struct holdfast_result *info = holdfast_info(session->db, &session->call);

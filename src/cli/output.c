@@ -1,4 +1,7 @@
-/* output.c - how the client's subcommands read arguments, print responses and report errors. */
+/* output.c - prints the results and errors of library calls for all client commands.
+ *
+ * A result is printed as text, or as the node's raw JSON with --output=json.  An error is printed
+ * with a hint on what to do, and is mapped to one of the documented exit statuses. */
 #include "session.h"
 
 #include <holdfast/blob.h>
@@ -58,7 +61,8 @@ enum command_status client_status_of(const struct holdfast_result *result)
     case HOLDFAST_NOT_FOUND:
     case HOLDFAST_CONDITION_FAILED:
     case HOLDFAST_COMPACTED:
-    case HOLDFAST_CONFLICT: /* a retry would fail the same way */
+    /* Like the cases above, a conflict is a definite "no" from a working cluster, not an outage. */
+    case HOLDFAST_CONFLICT:
         return COMMAND_NOT_FOUND;
     case HOLDFAST_BAD_ARGUMENT:
     case HOLDFAST_BAD_REQUEST:
@@ -71,7 +75,9 @@ enum command_status client_status_of(const struct holdfast_result *result)
 
 #define BY_PASSWORD "; with a password from etcdctl, see /v3/auth/authenticate in holdfast(1)"
 
-/* The node's hints assume curl; some are replaced with CLI equivalents. */
+/* Returns the advice to print after an error, or "".  The hints in a node's response are written
+ * for HTTP clients such as curl, so common ones are replaced by hints that name `holdfast`
+ * commands. */
 static const char *hint_for(const struct session *session, const struct holdfast_result *result)
 {
     if (connect_is_foreign(result))
@@ -116,7 +122,8 @@ static const char *hint_for(const struct session *session, const struct holdfast
     return "";
 }
 
-/* Formats the library's own errors like those of a node. */
+/* Prints an error that did not come from a node, such as a refused connection, in the JSON format
+ * of a node's errors. */
 static void print_own_error(const struct holdfast_result *result, const char *hint)
 {
     struct json json;
@@ -199,7 +206,8 @@ int client_show_document(struct session *session, const char *path, void (*print
     return client_show_parsed(session, holdfast_document(session->db, path, &session->call), print);
 }
 
-/* The raw contents of a page's array. */
+/* Returns the text between the brackets of the first array in a page's JSON.  For
+ * {"kvs":[A,B],"more":true}, that is A,B. */
 static struct holdfast_bytes items_of(struct holdfast_bytes json)
 {
     const char *p = json.data, *end = p + json.size, *begin = NULL;
@@ -255,7 +263,9 @@ bool pager_next(struct session *session, struct pager *pager)
     }
     if (next->error != HOLDFAST_OK) {
         bool overtaken = next->error == HOLDFAST_COMPACTED && last != NULL && pager->range != NULL;
-        session->flags.json &= !pager->in_document; /* else the document is closed, with `more` */
+        /* If the JSON document has begun, the error must not be printed into it.  The caller closes
+         * the document with "more":true instead. */
+        session->flags.json &= !pager->in_document;
         pager->status =
             client_fail_with(session, next, overtaken ? OVERTAKEN : hint_for(session, next));
         return false;
@@ -309,7 +319,7 @@ void table_add(struct table *table, const char *const *texts)
     table->rows++;
 }
 
-/* Characters, not bytes. */
+/* Returns the number of UTF-8 characters in `text`, by skipping continuation bytes. */
 static size_t width_of(const char *text)
 {
     size_t n = 0;
@@ -403,7 +413,9 @@ bool client_key(char *text, bool percent, struct holdfast_bytes *key)
 
 char *client_read_all(FILE *file, const char *name, size_t max, size_t *size)
 {
-    char *data = memory_new(max + 2); /* one extra byte detects oversized input */
+    /* Read one byte more than `max` to detect input that is too large.  Another byte is for the
+     * final NUL. */
+    char *data = memory_new(max + 2);
     *size = fread(data, 1, max + 1, file);
     if (ferror(file))
         usage_error("%s cannot be read: %s", name, strerror(errno));

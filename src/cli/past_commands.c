@@ -1,4 +1,6 @@
-/* past_commands.c - the commands history and compact, and the command that undoes a delete. */
+/* past_commands.c - the commands history, which lists old versions of keys, and compact, which
+ * discards them.  This file also prints the "to undo: ..." line that follows a delete or a
+ * revert. */
 #include "session.h"
 
 #include <holdfast/blob.h>
@@ -12,7 +14,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
-/* The oldest readable revision that a result names, with its time. */
+/* Formats the result's `oldest_revision` as "57 (2026-12-25T09:30:00Z)", or without the time if
+ * that is not known. */
 static void describe_oldest(const struct holdfast_result *result, char out[MOMENT_TEXT_MAX])
 {
     if (result->oldest_time[0] == '\0')
@@ -109,7 +112,9 @@ int client_compact(struct session *session, int argc, char **argv)
     snprintf(text, sizeof text, "%s %s before revision %s; this cannot be undone",
              client_is_confirmed(flags) ? "forgetting" : "would forget",
              COUNTED(preview->count, "revision"), oldest);
-    snprintf(to, sizeof to, "%" PRIu64, preview->oldest_revision); /* an age would have moved on */
+    /* Compact to the revision of the preview, not to --to again.  An age such as 15m would name a
+     * later revision by the time the user has confirmed. */
+    snprintf(to, sizeof to, "%" PRIu64, preview->oldest_revision);
     int status = client_confirm(session, preview, text);
     holdfast_result_free(preview);
     if (status != COMMAND_CONTINUE)
@@ -129,7 +134,9 @@ static bool is_printable(struct holdfast_bytes bytes)
     return true;
 }
 
-/* Only settings given as flags; the pasted command finds the other settings itself. */
+/* Prints the connection flags of the current command, for the suggested undo command.  Settings
+ * from the environment or the profile are left out, because the undo command finds those by
+ * itself. */
 static void print_connection(const struct connect *connect)
 {
     const char *const texts[][2] = {

@@ -1,4 +1,5 @@
-/* reload_command.c - holdfast reload: every node reads its options, certificates and keys again. */
+/* reload_command.c - holdfast reload: makes every node read its options, certificates and keys
+ * again.  The command asks the nodes one by one, and continues after a failure. */
 #include "session.h"
 
 #include <holdfast/client.h>
@@ -38,10 +39,13 @@ int client_reload(struct session *session, int argc, char **argv)
     const struct client_flags *flags = &session->flags;
     char urls[HOLDFAST_NODES_MAX][HOLDFAST_URL_MAX];
     struct holdfast_call call = session->call;
-    cJSON *nodes = cJSON_CreateArray(); /* with JSON output, one document has all nodes */
+    /* Collects the nodes' responses, so that --output=json can print them as one document. */
+    cJSON *nodes = cJSON_CreateArray();
     int status = COMMAND_OK;
     (void)argc, (void)argv;
-    holdfast_result_free(holdfast_info(session->db, &call)); /* the library learns the members */
+    /* The result is not needed.  The call makes the library learn all members for
+     * holdfast_nodes. */
+    holdfast_result_free(holdfast_info(session->db, &call));
     size_t n = holdfast_nodes(session->db, urls, HOLDFAST_NODES_MAX);
     for (size_t i = 0; i < n && i < HOLDFAST_NODES_MAX; i++) {
         const char *address = strstr(urls[i], "://") + 3;

@@ -1,5 +1,7 @@
-/* revert_command.c - the command revert: a preview, the question, and then the same revert on the
- * condition that the keys have not changed meanwhile. */
+/* revert_command.c - holdfast revert: restores keys to an earlier revision or time.
+ *
+ * The command sends the revert as a dry run, shows the preview, and asks for confirmation.  It then
+ * sends the real revert, on the condition that the keys have not changed since the preview. */
 #include "session.h"
 
 #include <holdfast/client.h>
@@ -10,8 +12,11 @@
 #include <stdio.h>
 
 enum {
-    CHANGED_SHOWN_MAX = 10,       /* keys that are put, and that are deleted */
-    APPLY_TIMEOUT_MS = 60 * 1000, /* without --timeout: it may write gigabytes */
+    /* The preview names at most this many keys to put, and as many to delete. */
+    CHANGED_SHOWN_MAX = 10,
+    /* The timeout of the real revert, unless --timeout is given.  It is long because a revert may
+     * write gigabytes. */
+    APPLY_TIMEOUT_MS = 60 * 1000,
 };
 
 static void print_action(const struct client_flags *flags, const struct holdfast_reverted *reverted,
@@ -66,8 +71,9 @@ static void print_reverted(const struct client_flags *flags, const struct holdfa
             reverted->to);
 }
 
-/* A preview without changes is a success, unless the one key that was named is skipped or unknown:
- * mistyped, or a prefix without --prefix. */
+/* Ends a revert whose preview found nothing to change, frees `preview`, and returns the exit
+ * status.  That is a success, unless the user named a single `key` that was skipped or has no
+ * history.  A key without a history was probably mistyped, or is a prefix without --prefix. */
 static int finish_unchanged(struct session *session, struct holdfast_bytes key,
                             struct holdfast_result *preview)
 {
@@ -135,7 +141,9 @@ int client_revert(struct session *session, int argc, char **argv)
     if (preview->reverted->put + preview->deleted == 0)
         return finish_unchanged(session, revert.key, preview);
     describe_preview(flags, preview->reverted, text, sizeof text);
-    snprintf(to, sizeof to, "%" PRIu64, preview->reverted->to); /* an age would have moved on */
+    /* Revert to the revision of the preview, not to --to again.  An age such as 15m would name a
+     * later revision by the time the user has confirmed. */
+    snprintf(to, sizeof to, "%" PRIu64, preview->reverted->to);
     revert.to = to;
     revert.dry_run = false;
     revert.if_unchanged_since = flags->force ? 0 : preview->revision;

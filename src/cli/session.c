@@ -1,4 +1,6 @@
-/* session.c - runs a command: from the command line in a session of its own, or in the shell's. */
+/* session.c - finds a client command by its name, parses its flags, and runs it.  A command from
+ * the command line gets a connection to the cluster of its own.  The commands of a shell share the
+ * shell's connection. */
 #include "session.h"
 
 #include <stdio.h>
@@ -7,7 +9,8 @@
 const struct client_command *client_command_find(const struct client_command *commands,
                                                  const char *name)
 {
-    if (strcmp(name, "set") == 0) /* as in a batch */
+    /* Accept "set" for "put", because that is the operation's name in a batch. */
+    if (strcmp(name, "set") == 0)
         name = "put";
     while (commands->name != NULL && strcmp(commands->name, name) != 0)
         commands++;

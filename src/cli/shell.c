@@ -1,5 +1,6 @@
-/* shell.c - the interactive session: lines with editing, history and completion; or a
- * script on standard input. */
+/* shell.c - holdfast shell: runs client commands line by line, over one connection to the cluster.
+ * On a terminal, libedit provides line editing, a history and completion.  Otherwise the lines are
+ * read from standard input as a script. */
 #include "session.h"
 
 #include <holdfast/client.h>
@@ -18,14 +19,16 @@
 
 enum { HISTORY_LINES_MAX = 1000, COMPLETION_KEYS_MAX = 100, COMPLETION_TIMEOUT_MS = 300 };
 
-/* editline's callbacks carry no argument. */
+/* The state for tab completion is global, because libedit passes no user argument to its
+ * callbacks. */
 static struct session *completing;
 static struct holdfast_result *completion_keys;
 
 /* ---- history */
 
-/* Writes the file's name to `path`; false if no file can be used.  The file may contain values, so
- * only its owner can read it. */
+/* Writes the name of the history file to `path`, and creates the file if necessary.  Returns false
+ * if it cannot be used.  Commands may contain secret values, so only the file's owner may read
+ * it. */
 static bool history_path(char *path, size_t size)
 {
     char why[WHY_MAX];
@@ -83,7 +86,9 @@ static char *next_command(const char *text, int state)
     }
 }
 
-/* Completes the cluster's keys up to the next slash, except those that need quotes. */
+/* Returns the next completion of `text` among the cluster's keys, or NULL after the last.  libedit
+ * passes a `state` of 0 for the first.  Keys are completed up to the next slash, and those that
+ * would need quotes are left out. */
 static char *next_key(const char *text, int state)
 {
     static size_t next;
@@ -119,7 +124,7 @@ static char *next_key(const char *text, int state)
 static char **complete(const char *text, int start, int end)
 {
     (void)end;
-    rl_attempted_completion_over = 1; /* no file names */
+    rl_attempted_completion_over = 1; /* Keep libedit from falling back to file names. */
     rl_completion_append_character = ' ';
     size_t indent = strspn(rl_line_buffer, " \t");
     bool is_command = indent >= (size_t)start || strncmp(rl_line_buffer + indent, "help", 4) == 0;
@@ -128,8 +133,8 @@ static char **complete(const char *text, int start, int end)
 
 /* ---- lines */
 
-/* At the prompt Ctrl-C just clears the line; it interrupts only running commands.
- */
+/* Reads a line from the terminal.  The terminal's interrupt character is disabled meanwhile, so
+ * Ctrl-C at the prompt only clears the line instead of ending the shell. */
 static char *terminal_line(struct session *session, const char *prompt)
 {
     struct termios usual, typing;
@@ -162,7 +167,8 @@ static char *script_line(struct session *session, const char *prompt)
     return line;
 }
 
-/* NULL if there is no such command in the shell. */
+/* Returns the command with this name, or NULL if there is none.  `shell` itself is not available
+ * inside the shell. */
 static const struct client_command *find(const struct session *session, const char *name)
 {
     return strcmp(name, "shell") == 0 ? NULL : client_command_find(session->commands, name);
@@ -185,7 +191,8 @@ static void print_help(struct session *session, char *name)
          "Quote arguments that contain spaces: put greeting \"hello world\".");
 }
 
-/* False: the session ends. */
+/* Runs one line of input, and stores its exit status in *status.  Returns false if the line ends
+ * the session. */
 static bool run_line(struct session *session, char *line, int *status)
 {
     static char *words[WORDS_MAX + 1];
@@ -255,7 +262,9 @@ int client_shell(struct session *session, int argc, char **argv)
             history_keep(line);
         open = run_line(session, line, &status);
         free(line);
-        fflush(stdout); /* a program that drives the shell waits for the output */
+        /* Flush after each line, because a program that drives the shell through a pipe waits for
+         * the output. */
+        fflush(stdout);
         if (first_failure == COMMAND_OK)
             first_failure = status;
     }

@@ -1,4 +1,5 @@
-/* split_words.c - splits a line of the shell or of a batch into words. */
+/* split_words.c - splits a line of the interactive shell or of a batch into words.  The words are
+ * written back into the line, which works because removing quotes only makes text shorter. */
 #include "session.h"
 
 #include <holdfast/values.h>
@@ -6,7 +7,8 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Copies the rest of a quoted part; returns the position after the closing quote, NULL if none. */
+/* Copies the quoted text that begins at `in` to *out without its quotes, and advances *out.
+ * Returns the position after the closing quote, or NULL if the quote is not closed. */
 static const char *copy_quoted(const char *in, char **out)
 {
     char quote = *in++;
@@ -20,7 +22,7 @@ static const char *copy_quoted(const char *in, char **out)
         in++;
         if (*in == '\0')
             return NULL;
-        if (strchr("nt\"\\", *in) == NULL) /* unknown escape: keep both */
+        if (strchr("nt\"\\", *in) == NULL) /* An unknown escape keeps its backslash. */
             *(*out)++ = '\\';
         *(*out)++ = *in == 'n' ? '\n' : *in == 't' ? '\t' : *in;
     }
@@ -30,7 +32,8 @@ static const char *copy_quoted(const char *in, char **out)
 int words_split(char *line, char **words, int max, char *why)
 {
     const char *in = line;
-    char *out = line; /* never ahead of `in` */
+    /* The words overwrite the line.  That is safe because `out` never gets ahead of `in`. */
+    char *out = line;
     int n = 0;
     for (;;) {
         in += strspn(in, " \t\r\n");
@@ -53,7 +56,8 @@ int words_split(char *line, char **words, int max, char *why)
                 *out++ = *in++;
             }
         }
-        /* The NUL may overwrite the separator, so step over that first. */
+        /* Step over the separator before ending the word, because the word's NUL may overwrite
+         * it. */
         in += *in != '\0';
         *out++ = '\0';
     }

@@ -13,23 +13,32 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { NODE_TIMEOUT_MS = 1500 }; /* timeout for one unresponsive node */
+/* `status` waits at most this long for each node, so that a dead node delays the table only
+ * briefly. */
+enum { NODE_TIMEOUT_MS = 1500 };
 
 /* ---- status: one line for each node */
 
 struct status_table {
     bool json;
-    const struct holdfast_result *info; /* has the members; NULL: not known */
-    cJSON *rows;                        /* for people */
-    char seen[HOLDFAST_NODES_MAX][32];  /* ids of the nodes that are listed */
+    /* The cluster's list of members, or NULL if it is not known or must not be used. */
+    const struct holdfast_result *info;
+    /* One JSON object for each line of the text table.  It stays empty with --output=json. */
+    cJSON *rows;
+    char seen[HOLDFAST_NODES_MAX][32]; /* The ids of the nodes that are already in the output. */
     size_t n_seen;
-    cJSON *waiting_for;   /* of a node whose new cluster has not started; or NULL */
-    bool witness_refused; /* it runs, but cannot verify the credential */
+    /* While a new cluster has not started yet, the Raft addresses of the members that it still
+     * waits for, as one node reported them.  Otherwise NULL. */
+    cJSON *waiting_for;
+    /* True if a witness refused our request.  The witness is running, but it stores no data, so it
+     * cannot check our token. */
+    bool witness_refused;
     bool knows_leader;
     unsigned answered, written;
 };
 
-/* A node may have two names: localhost and 127.0.0.1.  False: it is listed already. */
+/* Records that the node with this id is in the output.  Returns false if it was there already,
+ * which happens when two URLs such as localhost and 127.0.0.1 lead to the same node. */
 static bool mark_listed(struct status_table *status_table, const char *id)
 {
     for (size_t i = 0; i < status_table->n_seen; i++) {
@@ -42,7 +51,7 @@ static bool mark_listed(struct status_table *status_table, const char *id)
     return true;
 }
 
-/* In JSON the nodes are an array of their responses. */
+/* Prints one node's status as the next element of the "nodes" array in the JSON output. */
 static void write_json(struct status_table *status_table, struct holdfast_bytes json)
 {
     const char *text = json.data;
@@ -60,7 +69,8 @@ static void add_status(struct status_table *status_table, const char *address,
     const cJSON *fetch = tree_get(row, "snapshot_fetch");
     const cJSON *percent = tree_get(fetch, "percent");
     char state[24];
-    if (cJSON_IsNumber(percent)) { /* it gets the whole state from the leader */
+    /* The node is downloading a snapshot from the leader, so show the progress as its state. */
+    if (cJSON_IsNumber(percent)) {
         snprintf(state, sizeof state, "fetching %.0f%%", percent->valuedouble);
         tree_set_text(row, "state", state);
     }
@@ -75,7 +85,10 @@ static void add_status(struct status_table *status_table, const char *address,
     cJSON_AddItemToArray(status_table->rows, row);
 }
 
-/* Members announce their HTTP addresses through the log, so at a first start we cannot ask them. */
+/* Returns true if `member` is running and waits for the other members of a new cluster.  We cannot
+ * ask it directly, because members announce their HTTP addresses through the Raft log, which has
+ * not started.  So a member counts as running if it is not among those that the cluster waits
+ * for. */
 static bool is_waiting(const struct status_table *table, const struct holdfast_member *member)
 {
     const cJSON *item;
@@ -89,7 +102,9 @@ static bool is_waiting(const struct status_table *table, const struct holdfast_m
     return true;
 }
 
-/* A member that was never started has no name yet, and is known by its raft address. */
+/* Adds a line for a node that did not answer.  `member` is NULL if only the node's address is
+ * known.  A member that was never started has no name yet, so the table shows its Raft address
+ * instead. */
 static void add_unreachable(struct status_table *status_table, const struct holdfast_member *member,
                             const char *address)
 {
@@ -127,7 +142,8 @@ static void query_node(struct session *session, const char *url, struct status_t
     struct holdfast_result *result = holdfast_status(session->db, &call);
     if (result->error != HOLDFAST_OK) {
         status_table->witness_refused |= strcmp(result->code, "witness") == 0;
-        /* If the members are known, other endpoints are not listed as unreachable. */
+        /* If the members are known, client_status lists the unreachable ones later.  An endpoint
+         * that is not a member is then left out. */
         if (status_table->info == NULL)
             add_unreachable(status_table, NULL, address);
     } else if (mark_listed(status_table, result->status->id)) {
@@ -182,8 +198,8 @@ int client_status(struct session *session, int argc, char **argv)
     (void)argc, (void)argv;
     if (session->call.timeout_ms == 0 || session->call.timeout_ms > NODE_TIMEOUT_MS)
         session->call.timeout_ms = NODE_TIMEOUT_MS;
-    /* The library also learns the members that are not endpoints.  Their status is unknown unless
-     * we may connect to them. */
+    /* This call also makes the library learn the members that are not among the endpoints.  With
+     * --only-endpoints we may not contact those, so they must not be listed as unreachable. */
     struct holdfast_result *info = holdfast_info(session->db, &session->call);
     if (client_is_refused(info) || connect_is_foreign(info))
         return client_fail(session, info);
@@ -279,7 +295,9 @@ int client_health(struct session *session, int argc, char **argv)
     cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
     const cJSON *healthy = tree_get(json, "healthy");
     int status = cJSON_IsTrue(healthy) ? COMMAND_OK : COMMAND_NO_CLUSTER;
-    if (healthy == NULL) /* etcd has this path, too */
+    /* The response has no "healthy", so it comes from another server.  For example, etcd also
+     * serves /health. */
+    if (healthy == NULL)
         fprintf(stderr, "holdfast: %s answered %d with something that is not Holdfast's; %s\n",
                 result->node, result->http_status, CONNECT_FOREIGN_HINT);
     else if (session->flags.json)

@@ -1,4 +1,7 @@
-/* upgrade_command.c - holdfast upgrade: shows how far an upgrade is, and finalizes it. */
+/* upgrade_command.c - holdfast upgrade: shows how far a rolling upgrade is, and finalizes it.
+ *
+ * The cluster version says which formats the nodes may use.  Until `finalize` raises it, each node
+ * can still go back to the old program. */
 #include "session.h"
 
 #include <holdfast/client.h>
@@ -9,7 +12,8 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Only each node itself knows its release. */
+/* Adds to each of the JSON `members` the release of Holdfast that it runs, as "program".  Only a
+ * node itself knows its release, so each node is asked for its status. */
 static void add_programs(struct session *session, cJSON *members)
 {
     char urls[HOLDFAST_NODES_MAX][HOLDFAST_URL_MAX];
@@ -53,7 +57,9 @@ static void print_finalized(cJSON *json)
     printf("the cluster version is %s\n", CELL(json, "cluster_version"));
 }
 
-/* The leader decides what the request does; the preview is only for the confirmation. */
+/* Asks for confirmation, and then requests that the cluster version be raised.  `preview` is the
+ * response of GET /cluster/info, and `info` is its parsed form.  They only supply the text of the
+ * question: the leader decides whether the upgrade can be finalized. */
 static int finalize(struct session *session, const struct holdfast_result *preview,
                     const cJSON *info)
 {

@@ -1,4 +1,5 @@
-/* usage_command.c - holdfast usage: the prefixes with the most bytes and keys. */
+/* usage_command.c - holdfast usage: prints the prefixes with the most bytes and the most keys.  The
+ * node does the counting (GET /usage), and this file formats the two rankings. */
 #include "session.h"
 
 #include <holdfast/base64.h>
@@ -14,7 +15,9 @@
 
 enum { USAGE_TIMEOUT_MS = 60 * 1000 };
 
-/* The member `name`, or `name`_b64, which is decoded in place.  Size 0: it has neither. */
+/* Returns the bytes of the member `name`, or else of its base64 form, such as "key_b64" for "key".
+ * Base64 is decoded in place, so call this only once for each member.  The size is 0 if the object
+ * has neither form. */
 static struct holdfast_bytes take_bytes(cJSON *object, const char *name)
 {
     char encoded[16];
@@ -69,7 +72,8 @@ int client_usage(struct session *session, int argc, char **argv)
     struct holdfast_range range = HOLDFAST_RANGE_INIT;
     if (!client_range(&session->flags, argc, argv, &range))
         return COMMAND_USAGE;
-    /* The long timeout is for counting, not for finding a cluster. */
+    /* Counting needs a long timeout.  So first check with a quick read that the cluster answers, or
+     * a dead cluster would keep the user waiting for a minute. */
     struct holdfast_result *result = client_first_key(session, range.prefix);
     if (client_status_of(result) == COMMAND_NO_CLUSTER)
         return client_fail(session, result);

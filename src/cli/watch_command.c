@@ -1,5 +1,6 @@
-/* watch_command.c - `holdfast watch`: changes as they happen, in columns for people, as lines of
- * JSON for programs. */
+/* watch_command.c - holdfast watch: prints changes as they happen.  By default, the output has
+ * columns on a terminal, and lines of JSON otherwise.  Once the watch has connected, it waits out
+ * any outage of the cluster and then resumes. */
 #include "session.h"
 
 #include <holdfast/client.h>
@@ -12,7 +13,7 @@
 struct printing {
     const struct client_flags *flags;
     bool json;
-    bool connected; /* something was received */
+    bool connected; /* True once the watch has received anything from a node. */
     uint64_t timeline;
 };
 
@@ -42,10 +43,12 @@ static bool on_change(void *arg, const struct holdfast_change *change)
         printf("%.*s\n", (int)change->json.size, (const char *)change->json.data);
     for (size_t i = 0; i < change->n_events && !printing->json; i++)
         print_event(printing, &change->events[i]);
-    return fflush(stdout) == 0; /* stop if the reader has gone */
+    /* End the watch if the output fails, for example because the pipe was closed. */
+    return fflush(stdout) == 0;
 }
 
-/* The nodes may come back. */
+/* Returns true if the watch ended because the cluster is unavailable, so that it is worth trying
+ * again. */
 static bool is_outage(const struct holdfast_result *result)
 {
     return result->error != HOLDFAST_OK && client_status_of(result) == COMMAND_NO_CLUSTER &&

@@ -1,8 +1,8 @@
 /* bench.c - holdfast bench: runs a workload against a cluster, from its flags to its result.
  *
- * It creates the keys if the workload reads them, runs it, and deletes the keys it wrote.  An
- * interrupt stops only the current phase: the result is printed and the keys are
- * deleted.  A second interrupt ends the process. */
+ * A run has three phases: it creates the keys if the workload reads them, sends the load, and
+ * deletes the keys that it wrote.  After an interrupt, the command still prints the result so far
+ * and deletes the keys.  A second interrupt ends the process at once. */
 #include "bench.h"
 #include "../interrupt.h"
 #include "../session.h"
@@ -26,12 +26,15 @@ enum { SECONDS_DEFAULT = 10, SHOW_EVERY_US = 1000 * 1000, KEYS_TRIES = 5 };
 /* ---- interrupts */
 
 static atomic_bool interrupted;
-static char *abort_message; /* signal handlers may call write(), not printf() */
+/* The message for a second interrupt.  It is formatted in advance, because a signal handler may
+ * call write() but not printf(). */
+static char *abort_message;
 static size_t abort_message_size;
 
 static void on_interrupt(int number)
 {
-    /* A closed terminal may send SIGHUP twice. */
+    /* The first signal only sets the flag, and a second one exits.  SIGHUP never counts as the
+     * second, because a closed terminal may send it twice. */
     if (!atomic_exchange(&interrupted, true) || number == SIGHUP)
         return;
     ssize_t written = write(STDERR_FILENO, abort_message, abort_message_size);
@@ -39,7 +42,7 @@ static void on_interrupt(int number)
     interrupt_exit(number);
 }
 
-/* ---- on a terminal */
+/* ---- the progress line on a terminal */
 
 struct progress {
     const struct bench *bench;
@@ -81,7 +84,8 @@ static bool on_progress(void *arg, const struct bench_result *result)
 
 /* ---- the phases */
 
-/* Creates all keys, or deletes those that were written; returns the exit status. */
+/* With HOLDFAST_OP_SET, creates all keys.  With HOLDFAST_OP_DELETE, deletes the keys that the run
+ * has written.  Returns the exit status. */
 static int change_keys(struct bench *bench, struct session *session, struct progress *progress,
                        enum holdfast_op_type type)
 {
@@ -96,7 +100,9 @@ static int change_keys(struct bench *bench, struct session *session, struct prog
             if (creates || atomic_load(&bench->written[next]))
                 numbers[n++] = next;
         struct holdfast_result *result = NULL;
-        for (int tries = 0; n > 0 && tries < KEYS_TRIES; tries++) { /* idempotent */
+        /* Repeat a batch whose outcome is unknown.  Setting or deleting the same keys twice does no
+         * harm. */
+        for (int tries = 0; n > 0 && tries < KEYS_TRIES; tries++) {
             holdfast_result_free(result);
             result = bench_send_batch(session->db, bench, numbers, n, type);
             if (result->outcome != HOLDFAST_UNKNOWN)
@@ -141,7 +147,9 @@ static int measure(struct bench *bench, struct session *session, struct progress
     return result->failed > 0 ? COMMAND_NOT_FOUND : COMMAND_OK;
 }
 
-/* The text comes before the keys are deleted, which may take long; JSON includes that. */
+/* Measures, prints the report, and deletes the keys.  The text report comes before the deletion,
+ * which may take long.  The JSON report comes after it, because it includes the number of deleted
+ * keys. */
 static int run(struct bench *bench, struct session *session)
 {
     const struct client_flags *flags = &session->flags;
@@ -196,7 +204,9 @@ static int check_plan(struct bench *bench)
     return COMMAND_OK;
 }
 
-/* The first requests, which also learn the nodes that the clients begin with. */
+/* Refuses to run if keys with the prefix exist, unless --force was given.  Returns the exit status.
+ * On the way, holdfast_info learns all members, which later become the endpoints of the benchmark's
+ * clients. */
 static int check_prefix(const struct bench *bench, struct session *session)
 {
     struct holdfast_range range = HOLDFAST_RANGE_INIT;
@@ -205,7 +215,8 @@ static int check_prefix(const struct bench *bench, struct session *session)
     range.keys_only = true;
     range.limit = 1;
     bool more = page->error == HOLDFAST_OK;
-    while (more) { /* a page may be empty */
+    /* A page may be empty although later pages have keys, so read on until a key or the end. */
+    while (more) {
         range.cursor = page->more ? page->cursor : NULL;
         next = holdfast_list(session->db, &range, &bench->call);
         holdfast_result_free(page);

@@ -1,8 +1,9 @@
-/* bench_load.c - the clients of a workload: threads that send request after request.
+/* bench_load.c - the clients of a benchmark: threads that send one request after another.
  *
- * They take the numbers of the requests from one counter.  Without a rate each client sends its
- * next request when the last was answered.  With a rate each request is due at a time of its own,
- * and its latency counts from there, so a stall shows up in full. */
+ * The clients take the numbers of their requests from one counter.  Without --rate, each client
+ * sends its next request as soon as the previous one is answered.  With --rate, each request is due
+ * at a fixed time, and its latency counts from that time even if it is sent late.  So a stall of
+ * the cluster shows in all the requests that it delayed. */
 #include "../session.h"
 #include "bench.h"
 
@@ -25,14 +26,19 @@
 
 enum {
     PROGRESS_EVERY_US = 50 * 1000,
-    CLIENT_DESCRIPTORS = 6, /* connections to two nodes, and what libcurl needs to wait */
-    JSON_OF_BATCH = 64,     /* bytes around the operations, and around one */
-    JSON_OF_BYTE = 6,       /* of a key, if it needs an escape */
+    /* The file descriptors that one client needs: for connections to two nodes, and for libcurl's
+     * own polling. */
+    CLIENT_DESCRIPTORS = 6,
+    /* An upper bound on the bytes of JSON syntax around a batch, and also around each of its
+     * operations. */
+    JSON_OF_BATCH = 64,
+    JSON_OF_BYTE = 6, /* One byte of a key can take this many bytes in JSON, as in \u0001. */
 };
 
 /* ---- what the requests are */
 
-/* splitmix64 at the given position in the seed's sequence. */
+/* Returns the pseudo-random number for operation `i` of a request.  The generator is splitmix64,
+ * which can compute any position of its sequence directly, so the threads share no state. */
 static uint64_t random_at(const struct bench_plan *plan, uint64_t request, uint64_t i)
 {
     uint64_t x = plan->seed + (request * (BATCH_OPS_ORDINARY + 1) + i + 1) * 0x9e3779b97f4a7c15u;
@@ -53,7 +59,8 @@ uint64_t bench_key_number(const struct bench_plan *plan, uint64_t request, uint6
     return random_at(plan, request, i) % plan->keys;
 }
 
-/* No product overflows: a million requests a second for a week are 2^40. */
+/* The products in these two functions fit into 64 bits.  The longest run, a week at a million
+ * requests per second, has fewer than 2^40 requests, and a million is less than 2^20. */
 uint64_t bench_due_us(const struct bench_plan *plan, uint64_t request)
 {
     return request * 1000000 / plan->rate;
@@ -73,7 +80,8 @@ uint64_t bench_batch_max(const struct bench *bench)
     return max == 0 ? 1 : max < BATCH_OPS_ORDINARY ? max : BATCH_OPS_ORDINARY;
 }
 
-/* `out` has space for the prefix, the digits and a NUL. */
+/* Builds the key with this number in `out`, which has room for the prefix, the digits and a NUL.
+ * If `write` is true, it also marks the key for deletion at the end of the run. */
 static struct holdfast_bytes make_key(struct bench *bench, uint64_t number, bool write, char *out)
 {
     slice_copy(out, slice_of(bench->prefix.data, bench->prefix.size));
@@ -123,11 +131,14 @@ static struct holdfast_result *send_request(struct holdfast *db, struct bench *b
 
 struct load {
     struct bench *bench;
-    pthread_mutex_t mutex;  /* for what follows */
-    pthread_cond_t changed; /* the load begins or ends early, or a client has ended */
+    pthread_mutex_t mutex; /* Protects all following members. */
+    /* Signalled when the load begins or is stopped early, and when a client thread ends. */
+    pthread_cond_t changed;
     uint64_t ready, running;
-    uint64_t next;             /* number of the next request */
-    uint64_t start_us, end_us; /* 0: not yet; no request starts after the end */
+    uint64_t next; /* The number of the next request that a client will take. */
+    /* `start_us` is 0 until all clients are ready.  No request starts after `end_us`, which is
+     * UINT64_MAX while no end is set. */
+    uint64_t start_us, end_us;
     struct bench_result result;
 };
 
@@ -137,7 +148,9 @@ struct client {
     pthread_t thread;
 };
 
-/* Returns the result if it is not kept. */
+/* Counts a failed request in the group for its outcome and error.  The first result of each group
+ * is kept as an example, and NULL is returned.  Any other result is returned for the caller to
+ * free. */
 static struct holdfast_result *count_failure(struct bench_result *counts,
                                              struct holdfast_result *result)
 {
@@ -154,7 +167,7 @@ static struct holdfast_result *count_failure(struct bench_result *counts,
     return NULL;
 }
 
-/* Takes the result. */
+/* Adds a finished request to the statistics, and takes ownership of `result`. */
 static void count(struct load *load, uint64_t request, uint64_t took_us,
                   struct holdfast_result *result)
 {
@@ -179,18 +192,20 @@ static void wait_until(struct load *load, uint64_t us)
 {
     struct timespec until = { .tv_sec = (time_t)(us / 1000000),
                               .tv_nsec = (long)(us % 1000000) * 1000 };
-    (void)pthread_cond_timedwait(&load->changed, &load->mutex, &until); /* callers recheck */
+    /* The reason for waking does not matter, because each caller checks its condition again. */
+    (void)pthread_cond_timedwait(&load->changed, &load->mutex, &until);
 }
 
-/* The caller holds the mutex. */
+/* Lets no request start after `now_us`, and wakes the waiting clients.  The caller holds the
+ * mutex. */
 static void end_load(struct load *load, uint64_t now_us)
 {
     load->end_us = now_us < load->end_us ? now_us : load->end_us;
     pthread_cond_broadcast(&load->changed);
 }
 
-/* Waits until a request is to begin: its number, and the time from which its latency counts. False:
- * there are no more. */
+/* Takes the number of the next request, and waits until that request is due.  *due_us is the time
+ * from which its latency counts.  Returns false if the load is over. */
 static bool next_request(struct load *load, uint64_t *request, uint64_t *due_us)
 {
     const struct bench_plan *plan = &load->bench->plan;
@@ -208,9 +223,10 @@ static bool next_request(struct load *load, uint64_t *request, uint64_t *due_us)
     return has_request;
 }
 
-/* The load starts once every client has connected and found the leader, so that setup is not
- * measured, and its node has the keys, or stale reads would fail.  False: the load was stopped
- * first. */
+/* Connects this client and finds the leader, so that setup is not measured.  It also waits until
+ * the client's node has the keys that were created in advance, because stale reads would fail
+ * otherwise.  It then waits for all other clients.  Returns false if the load was stopped before it
+ * began. */
 static bool warm_up(struct client *client)
 {
     struct load *load = client->load;
@@ -252,7 +268,8 @@ static void *run(void *arg)
 
 /* ---- beginning and end */
 
-/* Each client starts at a different node, so that stale reads are spread over all of them. */
+/* Opens a library handle for one client.  The list of nodes is rotated by `first_url`, so that each
+ * client starts at a different node, and stale reads are spread over all nodes. */
 static bool open_handle(struct client *client, struct session *session, uint64_t first_url)
 {
     char urls[HOLDFAST_ENDPOINTS_MAX][HOLDFAST_URL_MAX];
@@ -267,7 +284,8 @@ static bool open_handle(struct client *client, struct session *session, uint64_t
     return connect_open(&connect, &options, &client->db) == COMMAND_OK;
 }
 
-/* Returns the number of clients started.  Only the waiting thread receives signals. */
+/* Starts the client threads, and returns how many have started.  They block all signals, so that
+ * only the main thread handles an interrupt. */
 static uint64_t start_clients(struct load *load, struct client *clients, struct session *session)
 {
     sigset_t all, before;
@@ -287,7 +305,7 @@ static uint64_t start_clients(struct load *load, struct client *clients, struct 
     return n;
 }
 
-/* The caller holds the mutex. */
+/* Updates `elapsed_us` and `unsent` in the load's result.  The caller holds the mutex. */
 static void measure_time(struct load *load)
 {
     uint64_t now_us = clock_monotonic_us();
@@ -339,7 +357,9 @@ bool bench_run(struct bench *bench, struct session *session, bench_progress_fn *
     pthread_cond_init(&load.changed, &attributes);
     pthread_condattr_destroy(&attributes);
     uint64_t started = start_clients(&load, clients, session);
-    if (started < n) { /* started clients are waiting for the rest */
+    /* Not all clients have started.  Those that have are waiting for the others, so end the load to
+     * release them. */
+    if (started < n) {
         pthread_mutex_lock(&load.mutex);
         load.running -= n - started;
         end_load(&load, 0);

@@ -1,4 +1,5 @@
-/* bench_report.c - benchmark results, as text or JSON. */
+/* bench_report.c - prints the results of a benchmark, as text or as JSON: the throughput, the
+ * failures, the quantiles of the latency, and a histogram. */
 #include "../session.h"
 #include "bench.h"
 
@@ -32,7 +33,8 @@ static uint64_t mean_of(const struct histogram *histogram)
     return histogram->count == 0 ? 0 : histogram->total / histogram->count;
 }
 
-/* The bounds are 10, 15, 20, 30, 50, 70, 100, 150 ... microseconds. */
+/* The buckets' upper bounds are 10, 15, 20, 30, 50 and 70 microseconds, and then the same steps for
+ * each further power of ten. */
 size_t bench_buckets(const struct histogram *histogram, struct bench_bucket out[BENCH_BUCKETS_MAX])
 {
     static const unsigned steps[] = { 10, 15, 20, 30, 50, 70 };
@@ -59,7 +61,9 @@ void bench_print_leftover_keys(FILE *out, const struct bench *bench)
     const unsigned char *p = bench->prefix.data;
     char text[3 * HOLDFAST_KEY_MAX + 1] = "";
     for (size_t i = 0, n = 0; i < bench->prefix.size;
-         i++) { /* safe in a shell, and for --percent */
+         /* - +    char text[3 * HOLDFAST_KEY_MAX + 1]| Percent-encode the prefix, so that the
+          * command is safe to paste into a shell. */
+         i++) {
         bool plain = isalnum(p[i]) || (p[i] != '\0' && strchr("/._-:", p[i]) != NULL);
         n += (size_t)sprintf(text + n, plain ? "%c" : "%%%02X", p[i]);
     }
@@ -113,7 +117,8 @@ static void add_latencies(struct table *table, const char *name, const struct hi
         table_add(table, row);
 }
 
-/* Logarithmic bars, so that a few slow requests are visible. */
+/* Prints the histogram of latencies.  The bars have a logarithmic length, so that a few slow
+ * requests remain visible. */
 static void print_buckets(const struct histogram *all)
 {
     static const char bars[] = "################################################";

@@ -1,4 +1,7 @@
-/* demo.c - `holdfast demo`: a cluster on this machine in one command. */
+/* demo.c - `holdfast demo`: starts a cluster on this machine with one command.
+ *
+ * By default, it prints commands to try, serves a web page that shows the cluster, and restarts
+ * killed nodes until Ctrl-C.  With --tour, it runs a scripted failover instead, and exits. */
 #include "demo.h"
 
 #include "../interrupt.h"
@@ -40,7 +43,8 @@ static const struct usage usage = {
     .flags = flag_table,
 };
 
-/* Uses this executable's path, since it may not be installed. */
+/* Prints example commands for the client.  They name this executable by its full path, because it
+ * may not be installed. */
 static void print_client_lines(const struct demo *demo)
 {
     char program[DEMO_PATH_MAX] = "";
@@ -79,10 +83,11 @@ static void print_lines_to_try(const struct demo *demo, unsigned leader)
     fflush(stdout);
 }
 
-/* ---- until Ctrl-C
+/* ---- supervising the nodes until Ctrl-C
  *
- * A node that another program has killed stays down for a while, so the user can watch the others
- * react, and is then restarted.  One that was killed on the web page waits for its button. */
+ * A node that another program has killed stays down for a few seconds, so the user can watch the
+ * others react, and is then restarted.  A node that was killed on the web page stays down until the
+ * user starts it there. */
 
 struct watch {
     struct demo *demo;
@@ -154,7 +159,8 @@ static bool run(struct demo *demo, const struct demo_flags *flags, const sigset_
     demo->nodes[demo->n_nodes - 1].witness = flags->witness;
     if (flags->tour)
         return start(demo, &leader) && demo_tour(demo);
-    /* Slow enough to watch an election, and to write to a cut-off leader before it steps down. */
+    /* The nodes inherit a long election timeout, unless the user has set one.  It leaves time to
+     * watch an election, and to write to a cut-off leader before it steps down. */
     setenv("HOLDFAST_ELECTION_TIMEOUT", "1000-2000ms", 0);
     struct event_base *base = event_base_new();
     struct playground *playground = base != NULL ? playground_new(base, demo) : NULL;
@@ -183,7 +189,8 @@ int demo_command(int argc, char **argv)
         return usage_error("--tour kills a node: it needs --nodes=3 or more");
     if (flags.witness && flags.nodes < 3)
         return usage_error("a witness decides between two nodes: it needs --nodes=3 or more");
-    /* Taken by sigwait alone; the children get their own mask back. */
+    /* Block these signals, so that the demo handles them only where it looks for them, through
+     * signalfd or sigpending.  Each node unblocks them again before exec. */
     sigset_t watched;
     sigemptyset(&watched);
     interrupt_add_signals(&watched);

@@ -1,4 +1,5 @@
-/* demo.h - a small cluster of child processes on loopback. */
+/* demo.h - the cluster of `holdfast demo`: a few nodes that run as child processes on loopback
+ * addresses. */
 #ifndef CLI_DEMO_DEMO_H
 #define CLI_DEMO_DEMO_H
 
@@ -16,64 +17,90 @@ struct demo_node {
     uint16_t http_port, raft_port;
     char url[HOLDFAST_URL_MAX];
     char log_path[DEMO_PATH_MAX + 32];
-    pid_t pid;   /* 0: not running */
-    bool killed; /* by another program: started again soon */
+    pid_t pid; /* The node's process, or 0 if the node is not running. */
+    /* True if a signal from outside the demo killed the node.  The demo then restarts it after a
+     * few seconds. */
+    bool killed;
     bool paused;
     bool witness;
-    uint16_t listen_port; /* behind the demo's network; 0: it listens on raft_port itself */
-    atomic_bool cut[DEMO_NODES_MAX]; /* its link to each other node */
+    /* The port on which the node really listens for peers while the demo's relay (demo_network.c)
+     * occupies `raft_port`.  It is 0 if there is no relay. */
+    uint16_t listen_port;
+    /* cut[j] is true if the link between this node and node j is cut.  The relay thread reads these
+     * flags. */
+    atomic_bool cut[DEMO_NODES_MAX];
 };
 
 struct demo {
     char dir[DEMO_PATH_MAX];
-    bool dir_is_ours; /* made by this run under TMPDIR: removed at the end, if all went well */
+    /* True if `dir` is a temporary directory that this run created.  It is removed at the end,
+     * unless the demo failed. */
+    bool dir_is_ours;
     unsigned n_nodes;
     struct demo_node nodes[DEMO_NODES_MAX];
-    int held[3 * DEMO_NODES_MAX]; /* sockets that keep ports for nodes that are down */
+    /* Bound sockets that reserve the nodes' ports, so that no other process takes a port while its
+     * node is down. */
+    int held[3 * DEMO_NODES_MAX];
     unsigned n_held;
     struct holdfast *db;
-    struct demo_network *network; /* or NULL */
-    const char *page;             /* its origin may use the nodes; NULL: there is none */
+    /* The relay that can cut links between the nodes, or NULL if they connect directly. */
+    struct demo_network *network;
+    /* The URL of the demo's web page, or NULL if there is none.  The nodes are started with
+     * --allow-origin for it. */
+    const char *page;
 };
 
 int demo_command(int argc, char **argv);
 
-/* These functions print an error to standard error before they return false. */
+/* The functions below that return a bool print an error before they return false, except for
+ * demo_interrupted. */
 
-/* Creates the directory (a temporary one if `dir` is NULL) and chooses ports.  Prefers the ports of
- * an earlier run, then 8001.. and 9001.., then any free ports. */
+/* Initializes `demo`, creates its directory (a temporary one if `dir` is NULL), and chooses the
+ * ports.  It takes the ports of an earlier run in that directory, or else those from 8001 and 9001
+ * on, or else any free ports. */
 bool demo_open(struct demo *demo, const char *dir, unsigned n_nodes);
-/* Lets the nodes reach each other through a network that can be cut; before they start. */
+/* Routes the connections between the nodes through a relay that can cut them.  Call it before the
+ * nodes start. */
 bool demo_add_network(struct demo *demo);
 bool demo_start_node(struct demo *demo, unsigned i);
-/* Waits until a node says that it leads; -1 after the deadline or if a child died. */
+/* Waits until a node reports that it is the leader, and returns that node's index.  Returns -1
+ * after `within_ms`, if a node has died, or after an interrupt. */
 int demo_wait_leader(struct demo *demo, uint64_t within_ms);
-/* kill -9, and waits for the process to exit. */
+/* Kills node `i` with SIGKILL, and waits for its process to exit. */
 void demo_kill_node(struct demo *demo, unsigned i);
-/* Stops and continues the process. */
+/* Sends SIGSTOP to node `i` if `paused` is true, and SIGCONT otherwise. */
 void demo_pause_node(struct demo *demo, unsigned i, bool paused);
-/* Ctrl-C or SIGTERM is pending: give up soon. */
+/* Returns true if Ctrl-C or another signal that ends the demo is pending.  These signals are
+ * blocked, so long loops poll this function. */
 bool demo_interrupted(void);
-/* Records and reports children that exited on their own.  Returns the count. */
+/* Reaps the nodes that have exited by themselves or were killed from outside, and prints the end of
+ * their logs.  Returns how many there were. */
 unsigned demo_reap(struct demo *demo);
-/* Stops all children in order, and frees. Prints what happens to the data: kept, or removed if it
- * is a fresh directory and `ok`. */
+/* Stops all nodes, and releases what `demo` holds.  A temporary directory is removed if `ok` is
+ * true, and any other directory is kept.  Prints which of the two has happened. */
 void demo_close(struct demo *demo, bool ok);
 
-/* The status of node `i`, or NULL after a one-second timeout.  The caller frees it. */
+/* Returns the status of node `i`, which the caller frees.  Returns NULL if the node is not running,
+ * or does not answer within a second. */
 struct holdfast_result *demo_status(struct demo *demo, unsigned i);
 
-/* Needs `listen_port` of each node, and obeys its `cut`.  NULL: it has printed why. */
+/* Starts the thread that relays connections from each node's `raft_port` to its `listen_port`,
+ * which must be set.  The thread drops connections over links that the nodes' `cut` flags mark.
+ * Prints an error and returns NULL on failure. */
 struct demo_network *demo_network_new(const struct demo *demo);
-void demo_network_free(struct demo_network *network); /* NULL is fine */
+/* Stops the relay thread and closes its connections.  Does nothing if `network` is NULL. */
+void demo_network_free(struct demo_network *network);
 
-/* The web page: the nodes, links and logs, with buttons that break them.  It listens on localhost,
- * at port 8000 if that is free, and sets demo->page.  NULL: it has printed why. */
 struct event_base;
+/* Starts the server for the demo's web page, which shows the nodes, their links and their logs, and
+ * has buttons that break them.  It listens on localhost, at port 8000 if that is free, and sets
+ * `demo->page`.  Prints an error and returns NULL on failure. */
 struct playground *playground_new(struct event_base *base, struct demo *demo);
-void playground_free(struct playground *playground); /* NULL is fine */
+/* Stops the web server.  Does nothing if `playground` is NULL. */
+void playground_free(struct playground *playground);
 
-/* The narrated tour; true if every step went well. */
+/* Runs `holdfast demo --tour`, which kills the leader and shows step by step that no write is lost.
+ * Returns true if every step succeeded. */
 bool demo_tour(struct demo *demo);
 
 #endif

@@ -1,4 +1,6 @@
-/* demo_cluster.c - the demo's processes: ports, data directory, start, watch, stop. */
+/* demo_cluster.c - manages the demo's nodes: chooses their ports and their directory, and starts,
+ * kills and stops their processes.  Each node is this same executable, run as `holdfast server`,
+ * with its log in a file of the directory. */
 #include "demo.h"
 
 #include <holdfast/client.h>
@@ -36,7 +38,7 @@ static bool print_error(const char *what, const char *which)
 
 /* ---- ports */
 
-/* A socket bound to an address, or -1. */
+/* Returns a new TCP socket that is bound to `address`, or -1 on failure. */
 static int bind_to(const struct sockaddr *address, socklen_t size)
 {
     int on = 1, fd = socket(address->sa_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
@@ -49,7 +51,7 @@ static int bind_to(const struct sockaddr *address, socklen_t size)
     return -1;
 }
 
-/* On all addresses of localhost. */
+/* Returns true if the port is free on every address of localhost, both IPv4 and IPv6. */
 static bool port_is_free(unsigned port)
 {
     struct addrinfo hints = { .ai_socktype = SOCK_STREAM }, *found = NULL;
@@ -76,8 +78,9 @@ static bool usual_ports_are_free(const struct demo *demo)
     return true;
 }
 
-/* The kernel gives a port to no other process while a socket is bound to it, listening or not: a
- * node that is down for a while must find its own port again. */
+/* Lets the kernel choose a free port, and keeps a socket bound to it until the demo ends.  The
+ * kernel then gives the port to no other process, so a node that was down for a while can listen on
+ * it again. */
 static bool hold_port(struct demo *demo, uint16_t *port)
 {
     struct sockaddr_in address = { .sin_family = AF_INET,
@@ -101,7 +104,8 @@ bool demo_add_network(struct demo *demo)
     return demo->network != NULL;
 }
 
-/* A node's raft address is its identity, so a directory keeps its ports from run to run. */
+/* Reads the ports that an earlier run saved in this directory.  They must be reused, because the
+ * members know each other by their Raft addresses. */
 static bool load_saved_ports(struct demo *demo, FILE *file, const char *path)
 {
     unsigned n = 0, http, raft;
@@ -186,11 +190,11 @@ bool demo_open(struct demo *demo, const char *dir, unsigned n_nodes)
 
 /* ---- processes */
 
-/* In the child, between fork and exec. */
+/* Runs in the child after fork: redirects the output to the node's log, and executes the node. */
 static _Noreturn void exec_node(const struct demo_node *node, char **argv, pid_t parent)
 {
-    /* A separate process group, so Ctrl-C reaches only the demo, which stops its nodes cleanly.  If
-     * the demo is killed, the nodes die too. */
+    /* Give the node its own process group, so that Ctrl-C reaches only the demo, which then stops
+     * the nodes cleanly.  If the demo is killed instead, the kernel sends SIGTERM to the node. */
     setpgid(0, 0);
     prctl(PR_SET_PDEATHSIG, SIGTERM);
     int log = open(node->log_path, O_WRONLY | O_CREAT | O_APPEND, 0666);
@@ -234,7 +238,8 @@ bool demo_start_node(struct demo *demo, unsigned i)
         *optional = listen;
     }
 
-    fflush(NULL); /* or the child would inherit buffered output */
+    /* Flush before the fork, or the child would inherit a copy of the buffered output. */
+    fflush(NULL);
     pid_t parent = getpid(), pid = fork();
     if (pid < 0)
         return print_error("cannot start", node->name);

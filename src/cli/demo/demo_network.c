@@ -1,8 +1,9 @@
-/* demo_network.c - the network between the demo's nodes, which can cut the link between any two.
+/* demo_network.c - a TCP relay between the demo's nodes, which can cut the link between any two.
  *
- * A thread listens on the raft address of each node, and relays connections to the port on which
- * the node really listens.  It identifies the sender by its Raft-Addr header.  The nodes are
- * ordinary servers, and know nothing of it. */
+ * A thread listens on the Raft address of each node, and relays connections to the port on which
+ * the node really listens.  A connection between nodes begins with HTTP-style headers, and the
+ * Raft-Addr header among them tells the relay which node is calling.  The nodes are ordinary
+ * servers, and know nothing of the relay. */
 #include "demo.h"
 
 #include <holdfast/blob.h>
@@ -21,18 +22,25 @@
 
 enum { RELAYS_MAX = 256, HEAD_MAX = 8192, BUFFER_MAX = 1024 * 1024, STOP_POLL_US = 100 * 1000 };
 
+/* One relayed connection from one node to another. */
 struct relay {
     LIST_ENTRY(relay) link;
     struct demo_network *network;
-    struct bufferevent *ends[2];       /* the caller's, the receiver's */
-    const struct demo_node *from, *to; /* from: NULL until the greeting is complete */
-    bool closing;                      /* one end has closed; the other gets the rest */
+    /* ends[0] is the connection from the calling node, and ends[1] the one to the called node. */
+    struct bufferevent *ends[2];
+    /* The calling node and the called node.  `from` is NULL until the caller's headers have
+     * identified it. */
+    const struct demo_node *from, *to;
+    /* True if one end has closed.  The relay is freed once the other end has been sent the
+     * remaining bytes. */
+    bool closing;
 };
 
 struct port {
     struct demo_network *network;
     const struct demo_node *node;
-    struct evconnlistener *listeners[2]; /* IPv4, IPv6 */
+    /* listeners[0] listens on IPv4, and listeners[1] on IPv6. */
+    struct evconnlistener *listeners[2];
 };
 
 struct demo_network {
@@ -65,7 +73,9 @@ static bool contains(struct evbuffer *input, const char *text)
     return evbuffer_search(input, text, strlen(text), NULL).pos >= 0;
 }
 
-/* A greeting names its sender.  A caller from outside the demo is never cut off. */
+/* Returns the node that the Raft-Addr header in `input` names, or NULL if more bytes are needed.
+ * For a caller from outside the demo, it returns the called node itself, because a node's link to
+ * itself is never cut. */
 static const struct demo_node *find_caller(const struct relay *relay, struct evbuffer *input)
 {
     const struct demo *demo = relay->network->demo;
@@ -112,7 +122,8 @@ static void on_event(struct bufferevent *end, short what, void *arg)
         relay->closing = true;
 }
 
-/* Takes the socket. */
+/* Wraps the socket `fd` as one end of the relay, and takes ownership of it.  Returns NULL on
+ * failure. */
 static struct bufferevent *open_end(struct relay *relay, int fd)
 {
     int on = 1, options = BEV_OPT_CLOSE_ON_FREE | BEV_OPT_DEFER_CALLBACKS;
@@ -168,7 +179,8 @@ static bool open_port(struct demo_network *network, unsigned i)
                                                  (void *)&v6, sizeof v6);
     port->listeners[0] = evconnlistener_new_bind(network->base, on_accept, port, options, -1,
                                                  (void *)&v4, sizeof v4);
-    return port->listeners[0] != NULL; /* the machine may have no IPv6 */
+    /* Only IPv4 is required, because the machine may have no IPv6. */
+    return port->listeners[0] != NULL;
 }
 
 static void *run(void *arg)
@@ -214,7 +226,9 @@ void demo_network_free(struct demo_network *network)
             if (network->ports[i].listeners[j] != NULL)
                 evconnlistener_free(network->ports[i].listeners[j]);
     if (network->base != NULL) {
-        event_base_loop(network->base, EVLOOP_NONBLOCK); /* deferred callbacks hold references */
+        /* Run the pending deferred callbacks, because they hold references that keep the freed
+         * bufferevents allocated. */
+        event_base_loop(network->base, EVLOOP_NONBLOCK);
         event_base_free(network->base);
     }
     free(network);

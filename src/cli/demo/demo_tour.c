@@ -11,7 +11,8 @@
 #include <unistd.h>
 
 enum {
-    KEYS = 100, /* written in each of two rounds */
+    /* The tour writes this many keys before it kills the leader, and as many afterwards. */
+    KEYS = 100,
     ELECTION_WITHIN_MS = 15000,
     CATCH_UP_WITHIN_MS = 20000,
 };
@@ -19,7 +20,8 @@ enum {
 struct tour {
     struct demo *demo;
     unsigned step;
-    unsigned written; /* keys 0 .. written - 1 were acknowledged */
+    /* The number of acknowledged writes.  Their keys have the numbers 0 to written - 1. */
+    unsigned written;
 };
 
 __attribute__((format(printf, 2, 3))) static void print_step(struct tour *tour, const char *format,
@@ -76,7 +78,8 @@ static bool write_keys(struct tour *tour, unsigned n)
     return true;
 }
 
-/* Reads every acknowledged key from node `i`. */
+/* Reads every acknowledged key from node `i`, and returns true if all have the value that was
+ * written. */
 static bool read_keys(struct tour *tour, unsigned i, enum holdfast_consistency consistency)
 {
     struct demo *demo = tour->demo;
@@ -111,7 +114,8 @@ static bool read_everywhere(struct tour *tour)
     return true;
 }
 
-/* The first write that is accepted after `since_ms`; it measures the outage. */
+/* Repeats a write until the cluster accepts it, and prints the length of the outage that began at
+ * `since_ms`.  Returns false if no write is accepted in time. */
 static bool wait_for_write(struct tour *tour, uint64_t since_ms)
 {
     struct demo *demo = tour->demo;
@@ -199,7 +203,7 @@ bool demo_tour(struct demo *demo)
     if (!read_everywhere(&tour))
         return false;
 
-    /* The leader may have changed since; kill the current one. */
+    /* Look up the leader again, because it may have changed during the steps above. */
     leader = demo_wait_leader(demo, ELECTION_WITHIN_MS);
     if (leader < 0 || !kill_leader(&tour, (unsigned)leader))
         return false;

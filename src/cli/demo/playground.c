@@ -1,7 +1,12 @@
-/* playground.c - the web server of the demo's page.  GET /nodes lists the demo's processes, and
- * POST /nodes/{name}/kill|start|pause|resume|cut|connect acts on one; cut/{peer} and connect/{peer}
- * act on a single link.  The page asks each node for its own view; the demo starts the nodes with
- * --allow-origin for this page. */
+/* playground.c - the web server for the demo's page.
+ *
+ * It serves the page's files and two routes.  GET /nodes lists the demo's processes.  POST
+ * /nodes/{name}/{action} acts on one node, where the action is kill, start, pause, resume, cut or
+ * connect.  The last two affect all links of the node, or only one with cut/{peer} and
+ * connect/{peer}.
+ *
+ * The page fetches the Raft state directly from each node, which is why the demo starts the nodes
+ * with --allow-origin for this page. */
 #include "demo.h"
 
 #include <holdfast/api.h>
@@ -67,7 +72,8 @@ static void list_nodes(const struct playground *playground, struct http_request 
     json_fini(&out);
 }
 
-/* The link from node `i` to `peer`, or all its links if that is "".  False: no such peer. */
+/* Cuts or restores the link between node `i` and the node named `peer`, or all links of node `i` if
+ * `peer` is "".  Returns false if there is no such peer. */
 static bool set_links(struct demo *demo, unsigned i, const char *peer, bool cut)
 {
     bool all = peer[0] == '\0', found = all;
@@ -114,7 +120,8 @@ static void on_action(struct playground *playground, struct http_request *reques
 
 /* ---- requests */
 
-/* Rejects cross-origin requests and DNS rebinding. */
+/* Returns true if the request's Host and Origin headers are this server's own.  Otherwise any web
+ * site could kill the demo's nodes, by a cross-origin request or by DNS rebinding. */
 static bool is_own_page(const struct playground *playground, const struct http_request *request)
 {
     const char *authority = playground->url + strlen("http://");
@@ -124,8 +131,8 @@ static bool is_own_page(const struct playground *playground, const struct http_r
            (origin == NULL || strcmp(origin, playground->url) == 0);
 }
 
-/* The files of playground/, as the build turns them into C.  A new one also goes into
- * PLAYGROUND_FILES in src/cli/include.am. */
+/* The JavaScript modules in playground/, which the build embeds as C arrays.  Add a new module both
+ * here and to PLAYGROUND_FILES in src/cli/include.am. */
 #define PLAYGROUND_MODULES(X)                                                                      \
     X(guide) X(logs) X(network) X(nodes) X(playground) X(scenes) X(verdict)
 
@@ -152,7 +159,8 @@ static const struct web_file *find_file(struct slice path)
     for (size_t i = 0; i < sizeof files / sizeof files[0]; i++)
         if (slice_equal(path, slice_text(files[i].path)))
             return &files[i];
-    /* The console's style sheet and modules are shared, but its page works only on a node. */
+    /* The playground also uses the style sheet and the modules of the nodes' web console.  The
+     * console's own page, /ui, is not served, because it works only on a node. */
     return slice_equal(path, slice_text("/ui")) ? NULL : api_console_file(path);
 }
 

@@ -1,5 +1,8 @@
-/* export_command.c - holdfast export: the keys of one revision, from a cluster or from a backup, a
- * page at a time.  Only a complete export gets its last line, so import notices any other. */
+/* export_command.c - holdfast export: writes the keys of one revision to standard output, from a
+ * cluster or from a backup file.
+ *
+ * Only one page of keys is in memory at a time.  The last line, with the count and the checksum, is
+ * written only if all went well, so `holdfast import` notices an incomplete export. */
 #include "../session.h"
 #include "export_format.h"
 
@@ -23,7 +26,8 @@
 static const char OVERTAKEN[] = "the export is incomplete: run it again; if this recurs, write it "
                                 "to a file, or export from a backup with --backup";
 
-/* False: the output has failed. */
+/* Updates the progress line after a page of keys.  Returns false if writing to standard output has
+ * failed. */
 static bool end_page(const struct export_writer *writer)
 {
     if (!isatty(STDOUT_FILENO))
@@ -46,8 +50,12 @@ static int export_cluster(struct session *session, struct holdfast_bytes prefix,
                           struct export_writer *writer)
 {
     struct holdfast_range range = HOLDFAST_RANGE_INIT;
-    struct blob *cursor = NULL;  /* a copy, so that only one page is in memory */
-    session->flags.json = false; /* an error must not become a line of the export */
+    /* The cursor is copied out of its page, so that the page can be freed before the next one is
+     * fetched. */
+    struct blob *cursor = NULL;
+    /* With --output=json, an error would be printed to standard output and become a line of the
+     * export. */
+    session->flags.json = false;
     range.prefix = prefix;
     do {
         struct holdfast_result *page = holdfast_list(session->db, &range, &session->call);

@@ -1,5 +1,6 @@
-/* export_format.c - the lines of an export.  The reader is strict, because a misspelled "ttl_ms"
- * would make a key permanent. */
+/* export_format.c - writes and parses the lines of an export, whose format export_format.h shows.
+ * The parser refuses unknown members, because ignoring a misspelled "ttl_ms" would import an
+ * expiring key as a permanent one. */
 #include "export_format.h"
 
 #include <holdfast/base64.h>
@@ -92,7 +93,8 @@ static bool read_more(struct export_reader *reader)
                   strerror(errno));
 }
 
-/* The next line, including any line feed; size 0 at the end of the file. */
+/* Stores the next line in *line, with its line feed if it has one.  At the end of the file, the
+ * size is 0.  Returns false, with a message in `reader->why`, on an error. */
 static bool read_line(struct export_reader *reader, struct slice *line)
 {
     reader->line++;
@@ -120,7 +122,8 @@ static bool read_line(struct export_reader *reader, struct slice *line)
 
 enum { KEY, KEY_B64, VALUE, VALUE_B64, TTL_MS, LEASE, COUNT, SHA256, MEMBERS = SHA256 + 4 };
 
-/* The last three are ignored, so that the items of a list can be imported. */
+/* The members that a line may have, in the order of the enum above.  The last three are accepted
+ * but ignored, so that the items of `holdfast list --output=json` can be imported too. */
 static const char *const names[MEMBERS] = { "key",      "key_b64",         "value",  "value_b64",
                                             "ttl_ms",   "lease",           "count",  "sha256",
                                             "revision", "create_revision", "version" };
@@ -132,7 +135,8 @@ static bool is_blank(const char *text, const char *end)
     return text == end;
 }
 
-/* cJSON would cut the string there. */
+/* Returns true if the JSON text contains the escape \u0000.  cJSON would silently cut off the
+ * string at that NUL. */
 static bool has_escaped_nul(const char *text, const char *end)
 {
     for (; end - text >= 6 && (text = memchr(text, '\\', (size_t)(end - text - 5))); text += 2)
@@ -168,7 +172,9 @@ static bool parse(struct export_reader *reader, struct slice line, cJSON *member
     return true;
 }
 
-/* The member, or its base64 form, which follows it. */
+/* Reads a key or a value of `min` to `max` bytes into *out.  `which` is KEY or VALUE, and the
+ * base64 form is at index `which + 1`.  Exactly one of the two forms must be present.  Returns
+ * false with a message in `why`. */
 static bool read_bytes(cJSON *const *members, int which, size_t min, size_t max, struct slice *out,
                        char *why)
 {
@@ -231,7 +237,8 @@ static bool read_end(struct export_reader *reader, cJSON *const *members)
            reject(reader->why, "has a checksum that does not match: the file is damaged" IF_EDITED);
 }
 
-/* *is_item stays false for a blank line, and for the last one. */
+/* Parses one line, and returns false if it is invalid.  If the line holds a key, fills `item` and
+ * sets *is_item.  A blank line, and the last line with the checksum, leave *is_item false. */
 static bool read_object(struct export_reader *reader, struct slice line, struct export_item *item,
                         bool *is_item)
 {

@@ -1,11 +1,11 @@
-/* export_format.h - writes and reads an export: one JSON object per line.
+/* export_format.h - writes and reads an export, which has one JSON object per line:
  *
  *     {"key":"a","value":"1"}
  *     {"key_b64":"/w==","value":"2","ttl_ms":30000}
  *     {"key":"c","value":"3","ttl_ms":10000,"lease":"4f1c09a2b7d3e655"}
  *     {"count":3,"revision":58,"sha256":"..."}
  *
- * The checksum is that of all bytes before the last line. */
+ * The last line has the number of keys, and the SHA-256 of all bytes before that line. */
 #ifndef CLI_EXPORT_EXPORT_FORMAT_H
 #define CLI_EXPORT_EXPORT_FORMAT_H
 
@@ -17,14 +17,18 @@
 
 struct export_item {
     struct slice key, value;
-    uint64_t ttl_ms; /* 0: it does not expire */
-    uint64_t lease;  /* 0: its time to live is its own */
+    /* The time to live of the key or of its lease, or 0 if the key does not expire. */
+    uint64_t ttl_ms;
+    /* The id of the lease that the key is bound to.  It is 0 if the key does not expire, or has a
+     * time to live of its own. */
+    uint64_t lease;
 };
 
 /* ---- writing, to standard output */
 
 struct export_writer {
-    struct checksums *sums; /* the caller's */
+    /* The running checksum of the output.  The caller creates and frees it. */
+    struct checksums *sums;
     uint64_t count;
 };
 
@@ -34,26 +38,29 @@ void export_write_end(struct export_writer *writer, uint64_t revision);
 /* ---- reading */
 
 struct export_reader {
-    uint64_t line, count; /* lines and keys so far */
-    bool has_end;         /* the last line was there, and matches */
-    char why[WHY_MAX];    /* after EXPORT_INVALID */
+    uint64_t line, count; /* The number of the current line, and the number of keys read so far. */
+    bool has_end; /* True if the last line was read, and its count and checksum are right. */
+    /* After EXPORT_INVALID, this text says what is wrong with the current line. */
+    char why[WHY_MAX];
 
-    /* private */
+    /* Only export_format.c uses the remaining members. */
     int fd, spool;
     char *buf;
-    size_t start, size, capacity; /* the bytes from `start` to `size` are unread */
+    /* The bytes of `buf` from offset `start` to `size` have not been parsed yet. */
+    size_t start, size, capacity;
     bool at_eof;
     struct cJSON *tree;
     struct checksums *sums;
 };
 
-/* Borrows the descriptors.  All that is read is also written to `spool`, unless that is -1.
- * Without `verify` the checksum is not computed. */
+/* Prepares to read an export from `fd`.  Unless `spool` is -1, everything that is read is also
+ * copied to that descriptor.  The caller closes both descriptors.  The checksum is checked only if
+ * `verify` is true. */
 void export_reader_init(struct export_reader *reader, int fd, int spool, bool verify);
 void export_reader_fini(struct export_reader *reader);
 
 enum export_next { EXPORT_ITEM, EXPORT_EOF, EXPORT_INVALID };
-/* The item lives until the next call. */
+/* Reads the next key into `item`, whose bytes stay valid until the next call. */
 enum export_next export_read(struct export_reader *reader, struct export_item *item);
 
 #endif

@@ -1,11 +1,15 @@
-/* import_batches.c - each of a few threads takes the next keys from the file, and sends them.
+/* import_batches.c - writes the keys of an export to a cluster.  Each of a few threads takes the
+ * next keys from the file, and sends them as one transaction.
  *
- * A lease is granted when its first key is written, because its time runs from then on.  If it
- * expires before its last key is written, the remaining keys get another.
+ * Each lease of the export is replaced by a new one.  That lease is granted only when its first key
+ * is written, because its time runs from then on.  If it expires before its last key is written,
+ * the remaining keys get another lease.
  *
- * A key with a lease may be a lock, whose holder only renews the lease.  So such a key never
- * replaces an existing one, and is never replaced.  The candidates of lock_key.h are not written at
- * all: they would block a queue. */
+ * A key with a lease may be a lock.  Its holder only renews the lease, and would not notice that
+ * the key has changed.  So an imported key with a lease never replaces an existing key, and an
+ * existing key that expires is never replaced.  The keys by which clients queue for a lock
+ * (lock_key.h) are not imported at all, because they would block that queue for a client that does
+ * not exist. */
 #include "import_batches.h"
 
 #include <holdfast/json_tree.h>
@@ -25,17 +29,25 @@
 
 enum {
     THREADS = 4,
-    BATCH_KEYS = BATCH_OPS_ORDINARY / 2, /* each has a comparison */
-    BATCH_BYTES = 512 * 1024,            /* fits every --max-request-size */
-    BATCH_LEASES = 32, /* granting them must take less than the shortest time to live */
-    PARALLEL_VALUE_MAX = 2 * 1024 * 1024, /* only one thread at a time holds a larger value */
+    /* Each key takes two of a transaction's slots: one for its write, and one for its
+     * comparison. */
+    BATCH_KEYS = BATCH_OPS_ORDINARY / 2,
+    /* A batch of this size is below every allowed value of a node's --max-request-size. */
+    BATCH_BYTES = 512 * 1024,
+    /* The most leases in one batch.  They are granted one by one before the batch is sent, and the
+     * first must not expire meanwhile. */
+    BATCH_LEASES = 32,
+    /* If the export has a larger value than this, only one thread writes, so that several large
+     * values are not in flight at once. */
+    PARALLEL_VALUE_MAX = 2 * 1024 * 1024,
     ATTEMPTS_MAX = 20,
     LEASE_TEXT = 17,
 };
 
+/* Maps the id of a lease in the export to the lease that replaces it in the cluster. */
 struct new_lease {
     uint64_t old_id, ttl_ms;
-    char id[LEASE_TEXT]; /* "": not granted yet */
+    char id[LEASE_TEXT]; /* The id of the new lease, or "" if it has not been granted yet. */
 };
 
 struct importer {
@@ -43,11 +55,13 @@ struct importer {
     const struct holdfast_call *call;
     uint64_t count;
 
-    pthread_mutex_t mutex; /* for the rest */
+    pthread_mutex_t mutex; /* Protects all following members. */
     struct export_reader *reader;
     enum export_next next;
-    struct export_item item; /* read ahead, if `next` says so */
-    void *leases;            /* a tsearch(3) tree of struct new_lease */
+    /* The next key of the file, which is in no batch yet.  It is valid only if `next` is
+     * EXPORT_ITEM. */
+    struct export_item item;
+    void *leases; /* A tsearch(3) tree of `struct new_lease`, ordered by `old_id`. */
     struct import_outcome outcome;
 };
 
@@ -55,14 +69,17 @@ struct batch {
     struct holdfast_op ops[BATCH_KEYS];
     struct holdfast_comparison comparisons[BATCH_KEYS];
     size_t n;
-    unsigned char *bytes; /* of the keys and values */
+    unsigned char *bytes; /* Holds the keys and values that `ops` points to. */
     size_t size, capacity;
     struct new_lease *leases[BATCH_LEASES];
-    char ids[BATCH_LEASES][LEASE_TEXT]; /* this thread's copies */
+    /* Copies of the ids in `leases`, which `ops` points to.  The batch is sent without the mutex,
+     * and another thread may replace a shared id meanwhile. */
+    char ids[BATCH_LEASES][LEASE_TEXT];
     size_t n_leases;
 };
 
-/* Takes the result.  Keeps the first failure. */
+/* Returns true if the request succeeded, and takes ownership of `result`.  The first failure is
+ * kept as the outcome of the import, and all other results are freed. */
 static bool note_result(struct importer *importer, struct holdfast_result *result)
 {
     bool good = result->error == HOLDFAST_OK;
@@ -133,7 +150,8 @@ static bool prepare_leases(struct importer *importer, struct batch *batch, bool 
 
 /* ---- filling a batch, with the mutex held */
 
-/* The batch's copy of its id; NULL: it has too many leases. */
+/* Adds the lease to the batch if it is not there yet.  Returns the slot in `batch->ids` that will
+ * hold its id, or NULL if the batch has no room for another lease. */
 static const char *add_lease(struct batch *batch, struct new_lease *lease)
 {
     size_t i = 0;
@@ -154,7 +172,8 @@ static struct holdfast_bytes add_bytes(struct batch *batch, struct slice bytes)
     return holdfast_bytes(at, bytes.size);
 }
 
-/* False: the batch is full.  An empty batch accepts any size. */
+/* Adds a key of the export to the batch, or skips it if it is a place in a lock's queue.  Returns
+ * false if the batch is full.  An empty batch accepts a key of any size. */
 static bool add_item(struct importer *importer, struct batch *batch, const struct export_item *item)
 {
     size_t size = item->key.size + item->value.size;
@@ -192,7 +211,9 @@ static bool fill(struct importer *importer, struct batch *batch)
 
 /* ---- sending */
 
-/* A put can only compare the revision, so this looks at the lease first. */
+/* Writes one large key with a put instead of a transaction.  A put's only condition is the key's
+ * revision, so this function first reads whether the existing key may be replaced.  The put then
+ * requires the revision that was read, or else that the key is absent. */
 static struct holdfast_result *send_put(const struct importer *importer,
                                         const struct holdfast_op *op)
 {
@@ -214,7 +235,8 @@ static struct holdfast_result *send_put(const struct importer *importer,
     return holdfast_put(importer->db, op->key, op->value, &call);
 }
 
-/* In a transaction the key counts towards the limit, too.  So the largest values need a put. */
+/* Returns true if the batch is one oversized key, which must be sent as a put.  In a transaction,
+ * the key counts towards the request's size limit too, so the largest values would not fit. */
 static bool needs_put(const struct batch *batch)
 {
     return batch->size > BATCH_BYTES;
@@ -232,7 +254,9 @@ static struct holdfast_result *send_batch(const struct importer *importer,
     return holdfast_txn(importer->db, &txn, importer->call);
 }
 
-/* Releases the mutex meanwhile.  NULL: a lease could not be granted. */
+/* Writes the `n` keys of the batch from index `first` on, and retries with new leases if one has
+ * expired.  The caller holds the mutex, which is released during each write.  Returns the write's
+ * result, or NULL if a lease could not be granted. */
 static struct holdfast_result *write_part(struct importer *importer, struct batch *batch,
                                           size_t first, size_t n)
 {
@@ -247,7 +271,9 @@ static struct holdfast_result *write_part(struct importer *importer, struct batc
     return NULL;
 }
 
-/* One key to skip fails the whole part, so its halves are written separately. */
+/* Writes the `n` keys of the batch from index `first` on.  A single key that must not be replaced
+ * makes the whole transaction fail.  In that case, the two halves are written separately, until
+ * that key is alone and can be skipped. */
 static void write_batch(struct importer *importer, struct batch *batch, size_t first, size_t n)
 {
     struct import_outcome *outcome = &importer->outcome;
@@ -287,7 +313,9 @@ static void *write_batches(void *arg)
     return NULL;
 }
 
-/* A put whose condition cannot hold.  NULL, or the error: the cluster refuses this size. */
+/* Tests whether the cluster accepts a value of `size` bytes, without writing anything: it sends a
+ * put whose condition can never hold.  Returns NULL if only that condition failed, and otherwise
+ * the error. */
 static struct holdfast_result *check_size(struct holdfast *db, struct holdfast_call never,
                                           const struct blob *key, size_t size)
 {

@@ -7,21 +7,28 @@
 #include <holdfast/blob.h>
 #include <holdfast/client.h>
 
-/* What the verification has found. */
+/* What the first pass over the export, which verifies it, has found out for the second pass. */
 struct import_plan {
     uint64_t count;
     size_t largest_value;
-    struct blob *largest_key; /* of that value; or NULL */
-    bool ascending; /* so no key occurs twice, and the order of the writes does not matter */
+    /* The key that has the largest value, or NULL if all values are empty. */
+    struct blob *largest_key;
+    /* True if the keys are in strictly ascending order.  No key then occurs twice, so batches may
+     * be written in parallel. */
+    bool ascending;
 };
 
 struct import_outcome {
-    uint64_t keys, skipped, leases, revision; /* so far */
-    struct holdfast_result *failure;          /* the caller's; or NULL */
-    bool is_invalid;                          /* the reader has failed */
+    /* The counts of written keys, skipped keys and leases, and the highest revision of a write.
+     * After a failure, they cover the work up to that point. */
+    uint64_t keys, skipped, leases, revision;
+    /* The first request that failed, or NULL.  The caller frees it. */
+    struct holdfast_result *failure;
+    bool is_invalid; /* True if a line of the export could not be read or parsed. */
 };
 
-/* Changes nothing if the cluster would refuse the largest value. */
+/* Writes all keys from `reader` to the cluster, and stops at the first failure.  If the cluster
+ * would refuse the largest value in `plan`, nothing is written. */
 struct import_outcome import_write_batches(struct holdfast *db, const struct holdfast_call *call,
                                            struct export_reader *reader,
                                            const struct import_plan *plan);

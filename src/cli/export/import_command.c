@@ -1,5 +1,6 @@
 /* import_command.c - holdfast import: reads an export twice, first to verify it and then to write
- * it.  A pipe cannot be read twice, so the first pass copies it to a file without a name. */
+ * its keys.  So a damaged file changes nothing.  A pipe cannot be read twice, so the first pass
+ * copies it to an unlinked temporary file, the spool. */
 #include "../session.h"
 #include "export_format.h"
 #include "import_batches.h"
@@ -27,8 +28,10 @@ enum { WRITE_TIMEOUT_MS = 30 * 1000, KEYS_PER_PROGRESS = 1024 };
 
 struct input {
     const char *name;
-    int fd, spool; /* -1: none */
-    off_t start;   /* for the second pass */
+    /* `spool` is the temporary copy of an input that cannot be read twice, or -1 for a regular
+     * file. */
+    int fd, spool;
+    off_t start; /* The file offset at which the second pass begins. */
 };
 
 /* ---- the input */

@@ -1,9 +1,11 @@
-/* operations.c - reads operations and comparisons from words:
+/* operations.c - parses the operations and comparisons of a batch or a transaction from words.
+ * This example has two comparisons, and one operation in each branch:
  *
  *     if lock absent a revision = 58 then set lock me else get lock
  *
- * The words are the same as arguments and in lines.  A transaction's lines may end anywhere between
- * comparisons and operations; a batch has one operation per line. */
+ * The syntax is the same for command-line arguments and for lines of input.  A transaction may
+ * break its lines between any two comparisons or operations.  A batch has one operation per
+ * line. */
 #include "operations.h"
 
 #include "../session.h"
@@ -16,7 +18,8 @@
 
 /* ---- one operation */
 
-/* `delete --prefix=k`, as the command of that name takes it. */
+/* Returns true for `delete --prefix=PREFIX`, and advances *word to the prefix.  A batch accepts
+ * this spelling because the `delete` command does. */
 static bool takes_prefix(struct holdfast_op *op, char **word)
 {
     static const char flag[] = "--prefix=";
@@ -26,7 +29,8 @@ static bool takes_prefix(struct holdfast_op *op, char **word)
     return true;
 }
 
-/* A word such as ttl=30s after an operation. */
+/* Applies an option that follows an operation, such as ttl=30s, to `op`.  Prints an error and
+ * returns false if the option is invalid. */
 static bool read_option(char *word, bool percent, struct holdfast_op *op,
                         struct holdfast_op_extras *extras)
 {
@@ -63,8 +67,9 @@ static bool read_option(char *word, bool percent, struct holdfast_op *op,
     return true;
 }
 
-/* Parses one operation from the front of `words`.  Returns the number of words used, or 0 after an
- * error message.  `where` ends the message: "in a batch".  `op` may point to `extras`. */
+/* Parses one operation from the front of `words` into `op`, which may then point to `extras`.
+ * Returns the number of words used, or prints an error and returns 0.  `where` is "in a batch" or
+ * "in a transaction", for the messages. */
 static int read_operation(int n, char **words, const char *where, bool percent,
                           struct holdfast_op *op, struct holdfast_op_extras *extras)
 {
@@ -158,11 +163,13 @@ static int refuse_comparison(const char *key)
         key);
 }
 
-/* The same as read_operation. */
+/* Parses one comparison from the front of `words`, such as `KEY absent`, `KEY revision = 58` or
+ * `each PREFIX value = x`.  Returns the number of words used, or prints an error and returns 0. */
 static int read_comparison(int n, char **words, bool percent, struct holdfast_comparison *out)
 {
     enum holdfast_aspect aspect;
-    /* Natural to write, but redundant: all must hold.  It may also be a key. */
+    /* Skip an "and" between comparisons, which adds nothing because all of them must hold.  In `and
+     * exists`, however, "and" is the name of a key. */
     if (strcmp(words[0], "and") == 0 && n > 1 && !read_aspect(words[1], &aspect)) {
         int rest = read_comparison(n - 1, words + 1, percent, out);
         return rest > 0 ? rest + 1 : 0;
@@ -193,7 +200,9 @@ static int read_comparison(int n, char **words, bool percent, struct holdfast_co
 
 /* ---- words */
 
-/* A section's name may precede any comparison or operation; they come in order. */
+/* If `word` is "if", "then" or "else", starts that section of the transaction and returns true.
+ * The sections must come in this order, so a keyword for the current or an earlier section does not
+ * count. */
 static bool take_section(struct operations *all, const char *word)
 {
     static const char *const sections[SECTIONS] = { "", "if", "then", "else" };

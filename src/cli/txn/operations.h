@@ -1,5 +1,5 @@
-/* operations.h - the operations and comparisons of `holdfast batch` and `holdfast txn`, as words.
- */
+/* operations.h - parses the words of `holdfast batch` and `holdfast txn`, such as `if a absent then
+ * set a 1`, into the comparisons and operations of libholdfast. */
 #ifndef CLI_TXN_OPERATIONS_H
 #define CLI_TXN_OPERATIONS_H
 
@@ -8,18 +8,21 @@
 
 enum section { NONE, IF, THEN, ELSE, SECTIONS };
 
-/* A batch has only the section THEN. */
+/* A batch or a transaction that is being parsed.  A batch has no comparisons, and all its
+ * operations count as the section THEN. */
 struct operations {
     bool is_txn, percent;
-    enum section section; /* the current one */
+    enum section section; /* The section that the next comparison or operation belongs to. */
     size_t n[SECTIONS];
     struct holdfast_comparison comparisons[BATCH_OPS_MAX];
-    struct holdfast_op ops[BATCH_OPS_MAX]; /* the THEN branch, followed by the ELSE branch */
+    /* The n[THEN] operations of the THEN branch come first, and those of the ELSE branch follow. */
+    struct holdfast_op ops[BATCH_OPS_MAX];
     struct holdfast_op_extras extras[BATCH_OPS_MAX];
 };
 
-/* Takes the words of one line, or all arguments, and borrows them.  False after an error message;
- * nothing is kept then. */
+/* Parses `n` words, and adds their comparisons and operations to `all`, which keeps pointers into
+ * the words.  `is_line` is true for one line of input, and false for command-line arguments.  If a
+ * word is invalid, prints an error, adds nothing, and returns false. */
 bool operations_add(struct operations *all, int n, char **words, bool is_line);
 
 #endif

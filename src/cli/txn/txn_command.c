@@ -92,7 +92,8 @@ static void print_txn(const struct client_flags *flags, const struct holdfast_re
     print_ops(flags, result);
 }
 
-/* A transaction is like a condition, so that scripts can say: if holdfast txn ...; then ... */
+/* Prints the result, and returns the exit status.  A transaction whose comparisons did not hold
+ * exits with 1, so that a script can write: if holdfast txn ...; then ... */
 static int show(struct session *session, bool is_txn, struct holdfast_result *result)
 {
     bool failed = is_txn && result->error == HOLDFAST_OK && !result->succeeded;
@@ -130,7 +131,8 @@ static int send_json(struct session *session, bool is_txn, struct holdfast_bytes
 
 /* ---- lines */
 
-/* Splits a line, which is then kept as words. */
+/* Parses one line into `all`.  The operations point into `line`, so it must stay allocated until
+ * they are sent. */
 static bool add_line(struct operations *all, char *line)
 {
     char *words[WORDS_MAX], why[WHY_MAX];
@@ -146,10 +148,12 @@ static bool add_lines(struct operations *all, char *text)
     return true;
 }
 
-/* In the shell: lines until "end". */
+/* Inside the shell, reads lines until "end" sends them or "cancel" discards them.  Returns the exit
+ * status. */
 static int run_shell(struct session *session, struct operations *all)
 {
-    char **lines = NULL; /* the operations point into them */
+    /* All lines are kept until the end, because the parsed operations point into them. */
+    char **lines = NULL;
     size_t n = 0;
     int status = COMMAND_CONTINUE;
     if (session->interactive)
@@ -166,7 +170,9 @@ static int run_shell(struct session *session, struct operations *all)
         else if (strcmp(line, "end") == 0)
             status = send_all(session, all);
         else if (!add_line(all, line) && !session->interactive)
-            status = COMMAND_USAGE; /* on a terminal a typo discards only that line */
+            /* In a script, an invalid line aborts the whole request.  On a terminal, only that line
+             * is discarded. */
+            status = COMMAND_USAGE;
     }
     while (n > 0)
         free(lines[--n]);
@@ -176,7 +182,8 @@ static int run_shell(struct session *session, struct operations *all)
 
 /* ---- files */
 
-/* JSON when it begins with {, else lines. */
+/* Reads the whole request from `file` and sends it.  Text that begins with { is sent as JSON, and
+ * other text is parsed as lines of words.  Returns the exit status. */
 static int run_text(struct session *session, struct operations *all, FILE *file, const char *name)
 {
     size_t size = 0;
