@@ -28,7 +28,9 @@ static cJSON *names_of(const char *list)
         if (size > 0)
             cJSON_AddItemToArray(array, cJSON_CreateString(name));
         free(name);
-        at += size + (at[size] == ',');
+        at += size;
+        if (*at == ',')
+            at++;
     }
     return array;
 }
@@ -41,11 +43,14 @@ static cJSON *read_permission(const char *word)
 {
     size_t size = strcspn(word, ":=");
     const char *rest = word + size + 1;
-    bool read = size == 4 && strncmp(word, "read", size) == 0;
-    bool write = size == 5 && strncmp(word, "write", size) == 0;
-    bool only = size == 10 && strncmp(word, "write-only", size) == 0;
-    bool admin = size == 5 && strncmp(word, "admin", size) == 0;
-    if (word[size] == '\0' || !(read || write || only || admin) || (admin && word[size] != ':')) {
+    struct slice kind = slice_of(word, size);
+    bool read = slice_equal(kind, slice_text("read"));
+    bool write = slice_equal(kind, slice_text("write"));
+    bool write_only = slice_equal(kind, slice_text("write-only"));
+    bool admin = slice_equal(kind, slice_text("admin"));
+    bool is_for_keys = (read || write || write_only) && word[size] != '\0';
+    bool is_for_admin = admin && word[size] == ':';
+    if (!is_for_keys && !is_for_admin) {
         usage_error("\"%s\" is not a permission; write read:PREFIX or write:PREFIX for all keys "
                     "that begin with it (read: for every key), read=KEY or write=KEY for one, or "
                     "admin:members,backup,auth,operate",
@@ -58,7 +63,8 @@ static cJSON *read_permission(const char *word)
         return permission;
     }
     cJSON_AddStringToObject(permission, word[size] == ':' ? "prefix" : "key", rest);
-    cJSON_AddStringToObject(permission, "access", read ? "read" : only ? "write-only" : "write");
+    const char *write_access = write_only ? "write-only" : "write";
+    cJSON_AddStringToObject(permission, "access", read ? "read" : write_access);
     if (word[strlen(word) - 1] == '*')
         fprintf(stderr,
                 "holdfast: the * in \"%s\" is not a wildcard and matches only a literal "
@@ -77,16 +83,15 @@ static void print_permission(const cJSON *permission)
     const char *end = tree_text(permission, "end");
     const char *no_end = cJSON_HasObjectItem(permission, "end_b64") ? "?" : "";
     const char *areas = CELL(permission, "admin");
+    const char *shown_access = access != NULL ? access : "?";
     if (areas[0] != '\0')
         snprintf(text, sizeof text, "admin:%s", areas);
     else if (start != NULL && access != NULL)
         snprintf(text, sizeof text, "%s[%s,%s)", access, start, end != NULL ? end : no_end);
+    else if (key != NULL)
+        snprintf(text, sizeof text, "%s=%s", shown_access, key);
     else
-        snprintf(text, sizeof text, "%s%c%s", access != NULL ? access : "?",
-                 key != NULL ? '=' : ':',
-                 key != NULL      ? key
-                 : prefix != NULL ? prefix
-                                  : "?");
+        snprintf(text, sizeof text, "%s:%s", shown_access, prefix != NULL ? prefix : "?");
     client_print_bytes(holdfast_text(text), false);
 }
 

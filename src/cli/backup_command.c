@@ -52,10 +52,10 @@ struct target {
     /* The backup's revision, and the id of the cluster history that it comes from.  verify() sets
      * it. */
     struct backup_position position;
-    int code; /* The errno of a failed write to the file, or 0. */
+    int write_errno; /* The errno of a failed write to the file, or 0. */
     /* True if the download had to start over after part of it went to standard output, which cannot
      * be rewound. */
-    bool cut;
+    bool output_spoiled;
 };
 
 /* ---- the callbacks that receive the download */
@@ -66,9 +66,9 @@ static bool on_begin(void *arg, const struct holdfast_snapshot *snapshot)
     if (target->file == NULL)
         /* If bytes were written already, another node's transfer has failed, and the output is
          * spoiled. */
-        target->cut = target->written > 0;
+        target->output_spoiled = target->written > 0;
     else if (ftruncate(target->fd, 0) != 0 || lseek(target->fd, 0, SEEK_SET) != 0)
-        target->code = errno;
+        target->write_errno = errno;
     target->snapshot = *snapshot;
     snprintf(target->node, sizeof target->node, "%s", snapshot->node);
     target->snapshot.node = target->node;
@@ -79,7 +79,7 @@ static bool on_begin(void *arg, const struct holdfast_snapshot *snapshot)
      * So check at least the snapshot's Raft index and term here. */
     if (target->file == NULL)
         target->fault = backup_file_check_index(snapshot->index, snapshot->term);
-    return target->code == 0 && !target->cut && target->fault == NULL;
+    return target->write_errno == 0 && !target->output_spoiled && target->fault == NULL;
 }
 
 static bool on_data(void *arg, const void *data, size_t size)
@@ -87,7 +87,7 @@ static bool on_data(void *arg, const void *data, size_t size)
     struct target *target = arg;
     checksums_add(target->sums, data, size);
     if (descriptors_write_all(target->fd, data, size) != size) {
-        target->code = errno;
+        target->write_errno = errno;
         return false;
     }
     target->written += size;
@@ -240,7 +240,7 @@ static int finish_file(struct target *target, const char *sha256)
                                                       : command_fail(COMMAND_NOT_FOUND, "%s", why);
 }
 
-static int check(const struct target *target)
+static int check_transfer(const struct target *target)
 {
     const char *name = target->file != NULL ? target->file : "the output";
     if (target->written == target->snapshot.size &&
@@ -311,7 +311,7 @@ static int check_replaced_backup(const struct target *target)
 
 /* Reports the finished backup to the cluster, which records the time for monitoring.  A failure is
  * only a warning, because the backup itself is good. */
-static void record(struct session *session)
+static void report_to_cluster(struct session *session)
 {
     struct holdfast_result *result = holdfast_backup_verified(session->db, &session->call);
     if (result->error != HOLDFAST_OK)
@@ -321,8 +321,8 @@ static void record(struct session *session)
     holdfast_result_free(result);
 }
 
-static void report(const struct target *target, const struct client_flags *flags,
-                   const char *sha256)
+static void print_summary(const struct target *target, const struct client_flags *flags,
+                          const char *sha256)
 {
     const struct holdfast_snapshot *snapshot = &target->snapshot;
     FILE *out = target->file != NULL ? stdout : stderr;
@@ -358,19 +358,19 @@ static int fetch(struct session *session, struct target *target)
     if (result->error == HOLDFAST_OK) {
         client_note(session, result);
         holdfast_result_free(result);
-        return check(target);
+        return check_transfer(target);
     }
-    if (target->code == 0 && !target->cut && target->fault == NULL)
+    if (target->write_errno == 0 && !target->output_spoiled && target->fault == NULL)
         return client_fail(session, result);
     holdfast_result_free(result);
     if (target->fault != NULL)
         return refuse_copy(target, target->fault);
-    if (target->cut)
+    if (target->output_spoiled)
         return command_fail(COMMAND_NO_CLUSTER,
                             "the transfer was interrupted, so the output is not a valid backup; "
                             "try again");
     return refuse_file("write", target->file != NULL ? target->part : "standard output",
-                       target->code);
+                       target->write_errno);
 }
 
 static int save(struct session *session, struct target *target)
@@ -386,7 +386,7 @@ static int save(struct session *session, struct target *target)
     if (status == COMMAND_OK && target->file != NULL)
         status = finish_file(target, sha256);
     if (status == COMMAND_OK)
-        report(target, &session->flags, sha256);
+        print_summary(target, &session->flags, sha256);
     else if (target->file != NULL)
         remove_part(target);
     if (status == COMMAND_OK && session->call.consistency == HOLDFAST_STALE)
@@ -395,7 +395,7 @@ static int save(struct session *session, struct target *target)
               "`holdfast recover` applies its whole log\n",
               stderr);
     else if (status == COMMAND_OK && target->file != NULL)
-        record(session);
+        report_to_cluster(session);
     if (target->file != NULL)
         close(target->fd);
     checksums_free(target->sums);
@@ -426,7 +426,8 @@ static void report_protected(const char *folder, const struct stored_backup *bac
 {
     uint64_t count = 0;
     for (size_t i = 0; i < n; i++)
-        count += fates[i] == fate;
+        if (fates[i] == fate)
+            count++;
     if (count == 0)
         return;
     fflush(stdout);
@@ -449,10 +450,13 @@ static int rotate(const struct client_flags *flags, const char *folder,
         return refuse_file("list the backups in", folder, code);
     enum backup_fate *fates = memory_grow(NULL, n + 1, sizeof *fates);
     backup_rotation_decide(backups, n, newest, flags->backups_kept, fates);
-    for (size_t i = 0; i < n && code == 0; i++)
-        if (fates[i] == BACKUP_EXPIRED &&
-            (code = backup_folder_remove(folder, backups[i].name)) == 0)
+    for (size_t i = 0; i < n && code == 0; i++) {
+        if (fates[i] != BACKUP_EXPIRED)
+            continue;
+        code = backup_folder_remove(folder, backups[i].name);
+        if (code == 0)
             removed++;
+    }
     if (removed > 0 && !flags->json)
         printf("deleted %s\n", COUNTED(removed, "old backup"));
     report_protected(folder, backups, n, fates, BACKUP_OTHER_TIMELINE);

@@ -129,7 +129,7 @@ struct monitor {
 static void *show_progress(void *arg)
 {
     struct monitor *monitor = arg;
-    for (; !monitor->stop; usleep(1000 * PROGRESS_LINE_EVERY_MS)) {
+    while (!monitor->stop) {
         char text[PROGRESS_TEXT_MAX];
         struct holdfast_result *result = holdfast_status(monitor->db, &monitor->call);
         cJSON *status = cJSON_ParseWithLength(result->json.data, result->json.size);
@@ -142,6 +142,7 @@ static void *show_progress(void *arg)
         }
         cJSON_Delete(status);
         holdfast_result_free(result);
+        usleep(1000 * PROGRESS_LINE_EVERY_MS);
     }
     progress_line_clear();
     return NULL;
@@ -174,12 +175,20 @@ static bool defragment(struct run *run, const char *url)
     return true;
 }
 
+/* Defragments the leader if `leader` is true, and otherwise all other nodes.  Returns false if no
+ * further node may begin. */
+static bool defragment_group(struct run *run, bool leader)
+{
+    for (size_t i = 0; i < run->n; i++)
+        if (run->targets[i].leads == leader && !defragment(run, run->targets[i].url))
+            return false;
+    return true;
+}
+
 static void defragment_all(struct run *run)
 {
-    for (int leaders = 0; leaders < 2; leaders++)
-        for (size_t i = 0; i < run->n; i++)
-            if (run->targets[i].leads == (leaders == 1) && !defragment(run, run->targets[i].url))
-                return;
+    if (defragment_group(run, false))
+        defragment_group(run, true);
 }
 
 /* Chooses the nodes to defragment: all members that have data, or the endpoints with
@@ -189,13 +198,18 @@ static void find_targets(struct run *run, const struct holdfast_result *info)
 {
     char urls[HOLDFAST_NODES_MAX][HOLDFAST_URL_MAX];
     size_t n = 0;
-    if (run->session->connect.only_endpoints)
+    if (run->session->connect.only_endpoints) {
         n = holdfast_nodes(run->session->db, urls, HOLDFAST_NODES_MAX);
-    else
-        for (size_t i = 0; i < info->n_members && n < HOLDFAST_NODES_MAX; i++)
-            if (strcmp(info->members[i].role, "witness") != 0)
-                snprintf(urls[n++], sizeof urls[0], "%.*s://%s", (int)strcspn(info->node, ":"),
-                         info->node, info->members[i].http_addr);
+    } else {
+        int scheme_size = (int)strcspn(info->node, ":");
+        for (size_t i = 0; i < info->n_members && n < HOLDFAST_NODES_MAX; i++) {
+            if (strcmp(info->members[i].role, "witness") == 0)
+                continue;
+            snprintf(urls[n], sizeof urls[0], "%.*s://%s", scheme_size, info->node,
+                     info->members[i].http_addr);
+            n++;
+        }
+    }
     for (size_t i = 0; i < n && i < HOLDFAST_NODES_MAX; i++)
         add_target(run, info, urls[i]);
 }

@@ -84,15 +84,18 @@ static void print_deleted(const struct client_flags *flags, const struct holdfas
 bool client_changed_keys(const struct client_flags *flags, const char *command, int argc,
                          char **argv, struct holdfast_bytes *out)
 {
-    if ((argc == 1) + (flags->prefix != NULL) + flags->all != 1)
+    bool has_key = argc == 1;
+    bool has_prefix = flags->prefix != NULL;
+    bool has_one_selection = flags->all ? !has_key && !has_prefix : has_key != has_prefix;
+    if (!has_one_selection)
         return print_failure(
             "%s takes a key, or --prefix=PREFIX for all keys with that prefix, or --all", command);
     *out = holdfast_text("");
     if (flags->all)
         return true;
-    if (!client_key(argc == 1 ? argv[0] : flags->prefix, flags->percent, out))
+    if (!client_key(has_key ? argv[0] : flags->prefix, flags->percent, out))
         return false;
-    return argc == 1 || out->size > 0 ||
+    return has_key || out->size > 0 ||
            print_failure("an empty prefix would %s every key; if that is intended, use --all",
                          command);
 }
@@ -131,10 +134,13 @@ int client_delete(struct session *session, int argc, char **argv)
         return usage_error("--dry-run does not check --if-revision; use get --output=json");
     if (flags->dry_run)
         return preview_delete(session, key);
-    struct holdfast_result *result = flags->all ? holdfast_delete_all(session->db, &session->call)
-                                     : many
-                                         ? holdfast_delete_prefix(session->db, key, &session->call)
-                                         : holdfast_delete(session->db, key, &session->call);
+    struct holdfast_result *result;
+    if (flags->all)
+        result = holdfast_delete_all(session->db, &session->call);
+    else if (many)
+        result = holdfast_delete_prefix(session->db, key, &session->call);
+    else
+        result = holdfast_delete(session->db, key, &session->call);
     uint64_t deleted = result->deleted, revision = result->revision;
     int status = client_show(session, result, print_deleted);
     if (status == COMMAND_OK && deleted > 0)
@@ -167,24 +173,40 @@ static struct slice slice_from(struct holdfast_bytes bytes)
     return slice_of(bytes.data, bytes.size);
 }
 
+static bool prefix_comes_first(struct holdfast_bytes prefix, struct holdfast_bytes key,
+                               bool descending)
+{
+    int order = slice_compare(slice_from(prefix), slice_from(key));
+    return descending ? order > 0 : order <= 0;
+}
+
+static void print_kv(const struct client_flags *flags, const struct holdfast_kv *kv)
+{
+    client_print_bytes(kv->key, flags->percent);
+    if (!flags->keys_only) {
+        putchar('\t');
+        client_print_bytes(kv->value, false);
+    }
+}
+
 /* Prints one line for each key and each prefix of a page.  They arrive in two sorted arrays, which
  * are merged here into one order. */
 static void print_lines(const struct client_flags *flags, const struct holdfast_result *page)
 {
-    for (size_t k = 0, p = 0; k < page->n_kvs || p < page->n_prefixes; putchar('\n')) {
-        if (k == page->n_kvs ||
-            (p < page->n_prefixes &&
-             (slice_compare(slice_from(page->prefixes[p]), slice_from(page->kvs[k].key)) > 0) ==
-                 flags->reverse)) {
-            client_print_bytes(page->prefixes[p++], flags->percent);
-            continue;
+    size_t next_key = 0, next_prefix = 0;
+    while (next_key < page->n_kvs || next_prefix < page->n_prefixes) {
+        bool take_prefix = next_prefix < page->n_prefixes;
+        if (take_prefix && next_key < page->n_kvs)
+            take_prefix = prefix_comes_first(page->prefixes[next_prefix], page->kvs[next_key].key,
+                                             flags->reverse);
+        if (take_prefix) {
+            client_print_bytes(page->prefixes[next_prefix], flags->percent);
+            next_prefix++;
+        } else {
+            print_kv(flags, &page->kvs[next_key]);
+            next_key++;
         }
-        const struct holdfast_kv *kv = &page->kvs[k++];
-        client_print_bytes(kv->key, flags->percent);
-        if (!flags->keys_only) {
-            putchar('\t');
-            client_print_bytes(kv->value, false);
-        }
+        putchar('\n');
     }
 }
 
@@ -194,7 +216,7 @@ static void keep_prefixes(struct json arrays[2], const struct holdfast_result *p
 {
     for (size_t i = 0; i < page->n_prefixes; i++) {
         struct slice prefix = slice_from(page->prefixes[i]);
-        json_bytes(&arrays[!json_is_text(prefix)], NULL, prefix);
+        json_bytes(json_is_text(prefix) ? &arrays[0] : &arrays[1], NULL, prefix);
     }
 }
 

@@ -207,11 +207,15 @@ static pid_t parent_of(pid_t pid)
     FILE *file = fopen(text, "re");
     if (file == NULL)
         return 0;
-    text[fread(text, 1, sizeof text - 1, file)] = '\0';
+    size_t size = fread(text, 1, sizeof text - 1, file);
+    text[size] = '\0';
     fclose(file);
     /* The line has the form "pid (name) S parent", and the name may itself contain parentheses. */
     const char *end = strrchr(text, ')');
-    return end != NULL && strlen(end) > 4 ? (pid_t)strtol(end + 4, NULL, 10) : 0;
+    const size_t parent_offset = strlen(") S ");
+    if (end == NULL || strlen(end) <= parent_offset)
+        return 0;
+    return (pid_t)strtol(end + parent_offset, NULL, 10);
 }
 
 static bool descends(pid_t pid, pid_t from)
@@ -239,7 +243,10 @@ static size_t find_descendants(pid_t *found, size_t max)
     DIR *all = opendir("/proc");
     if (all == NULL)
         return 0;
-    for (const struct dirent *entry; n < max && (entry = readdir(all)) != NULL;) {
+    while (n < max) {
+        const struct dirent *entry = readdir(all);
+        if (entry == NULL)
+            break;
         pid_t pid = (pid_t)strtol(entry->d_name, NULL, 10);
         if (descends(pid, getpid()))
             found[n++] = pid;
@@ -255,7 +262,8 @@ static size_t descendants_signal(int signal, pid_t except)
     static pid_t found[FOUND_MAX];
     size_t n = find_descendants(found, FOUND_MAX), reached = 0;
     for (size_t i = 0; i < n; i++)
-        reached += found[i] != except && kill(found[i], signal) == 0;
+        if (found[i] != except && kill(found[i], signal) == 0)
+            reached++;
     return reached;
 }
 
@@ -291,8 +299,11 @@ static bool start(struct lock *lock, char **argv)
  * itself has exited, and stores its exit status in *status when it reaps it. */
 static bool has_ended(struct lock *lock, int *status)
 {
-    int how;
-    for (pid_t pid; (pid = waitpid(-1, &how, WNOHANG)) > 0;) {
+    for (;;) {
+        int how;
+        pid_t pid = waitpid(-1, &how, WNOHANG);
+        if (pid <= 0)
+            break;
         if (pid != lock->child)
             continue;
         *status = WIFEXITED(how) ? WEXITSTATUS(how) : 128 + WTERMSIG(how);
@@ -325,7 +336,8 @@ static void end_descendants(struct lock *lock)
         has_ended(lock, &status);
         if (descendants_signal(late ? SIGKILL : 0, 0) == 0)
             return;
-        kills += late;
+        if (late)
+            kills++;
         nanosleep(&(struct timespec){ 0, POLL_MS * 1000000L }, NULL);
     }
 }
@@ -333,7 +345,7 @@ static void end_descendants(struct lock *lock)
 /* If the lock is lost, sends SIGTERM to the command's processes, and SIGKILL once their time is up.
  * Returns how many milliseconds may pass before the next call.  Returns 0 if the caller must stop
  * waiting, because the command was killed or there is none. */
-static uint64_t enforce(struct lock *lock)
+static uint64_t stop_command_if_lost(struct lock *lock)
 {
     if (!lock->lost)
         return CHECK_MS;
@@ -362,10 +374,12 @@ static void suspend(struct lock *lock, int signal)
     if (lock->child == 0 || lock->lost)
         return;
     kill(lock->child, SIGSTOP);
-    for (size_t before = 0, n; (n = descendants_signal(SIGSTOP, 0)) != before;)
-        /* Repeat until the count is stable, because a process may have forked before it was
-         * stopped. */
-        before = n;
+    /* Repeat until the count is stable, because a process may have forked before it was stopped. */
+    size_t stopped = 0, stopped_before;
+    do {
+        stopped_before = stopped;
+        stopped = descendants_signal(SIGSTOP, 0);
+    } while (stopped != stopped_before);
     sigemptyset(&only);
     sigaddset(&only, signal);
     raise(signal);
@@ -384,7 +398,7 @@ static int hold(struct lock *lock)
 {
     int status = COMMAND_OK;
     while (!has_ended(lock, &status)) {
-        uint64_t left_ms = enforce(lock);
+        uint64_t left_ms = stop_command_if_lost(lock);
         if (left_ms == 0)
             break;
         struct timespec timeout = { 0, (long)(left_ms < CHECK_MS ? left_ms : CHECK_MS) * 1000000 };

@@ -114,8 +114,8 @@ static int help_command(int argc, char **argv)
 {
     if (argc > 1 && argv[1][0] != '-' && strcmp(argv[1], "help") != 0) {
         char flag[] = "--help";
-        char *asked[] = { argv[1], argc > 2 && strcmp(argv[2], "--help-all") == 0 ? argv[2] : flag,
-                          NULL };
+        bool wants_all = argc > 2 && strcmp(argv[2], "--help-all") == 0;
+        char *asked[] = { argv[1], wants_all ? argv[2] : flag, NULL };
         return run(2, asked);
     }
     puts("usage: holdfast COMMAND [FLAGS]\n\nnodes and their data:");
@@ -139,10 +139,18 @@ static const char *take_mode(int *argc, char **argv)
         const char *bare = argv[i] + strspn(argv[i], "-");
         if (argv[i][0] != '-' || strncmp(bare, "mode", 4) != 0)
             continue;
-        int taken = bare[4] == '=' ? 1 : bare[4] == '\0' && i + 1 < *argc ? 2 : 0;
-        if (taken == 0)
+        const char *after_name = bare + strlen("mode");
+        const char *mode;
+        int taken;
+        if (*after_name == '=') {
+            mode = after_name + 1;
+            taken = 1;
+        } else if (*after_name == '\0' && i + 1 < *argc) {
+            mode = argv[i + 1];
+            taken = 2;
+        } else {
             continue;
-        const char *mode = taken == 1 ? bare + 5 : argv[i + 1];
+        }
         memmove(argv + i, argv + i + taken, (size_t)(*argc - i - taken + 1) * sizeof *argv);
         *argc -= taken;
         return mode;
@@ -158,7 +166,7 @@ static bool may_take_value(const char *word)
 }
 
 /* Handles a command that follows its flags, as in `holdfast --endpoints=db1 get a`, by moving the
- * command's name to the front.  Words that may be the value of the flag before them are skipped. */
+ * command's name to the front.  Other words are skipped if they may be a flag's value. */
 static int run_command_after_flags(int argc, char **argv)
 {
     for (int i = 1; i < argc; i++) {
@@ -188,11 +196,13 @@ static int run_mode(int argc, char **argv)
     const char *mode = take_mode(&argc, argv);
     if (mode == NULL)
         return run_command_after_flags(argc, argv);
-    argv[0] = strcmp(mode, "server") == 0   ? server
-              : strcmp(mode, "client") == 0 ? shell
-              : strcmp(mode, "demo") == 0   ? demo
-                                            : NULL;
-    if (argv[0] == NULL)
+    if (strcmp(mode, "server") == 0)
+        argv[0] = server;
+    else if (strcmp(mode, "client") == 0)
+        argv[0] = shell;
+    else if (strcmp(mode, "demo") == 0)
+        argv[0] = demo;
+    else
         return usage_error("there is no mode \"%s\": use server, client or demo", mode);
     return run(argc, argv);
 }

@@ -91,7 +91,8 @@ static bool leaves_one_copy(const struct holdfast_result *result)
     unsigned copies = 0;
     cJSON_ArrayForEach(member, members)
     {
-        copies += strcmp(CELL(member, "role"), "witness") != 0;
+        if (strcmp(CELL(member, "role"), "witness") != 0)
+            copies++;
     }
     cJSON_Delete(json);
     return copies == 1;
@@ -124,7 +125,8 @@ static cJSON *body_of(const char *name, const char *value, bool learner)
 /* Writes to `out` the command line with which the operator starts the new member.  If this client
  * needed TLS or a token, the text also asks for the other members' security settings.  Without
  * them, the new node would serve all data to anyone. */
-static void write_start(struct session *session, const char *raft_addr, char *out, size_t size)
+static void format_start_command(struct session *session, const char *raft_addr, char *out,
+                                 size_t size)
 {
     struct holdfast_result *info = holdfast_info(session->db, &session->call);
     const char *join = "ANY_MEMBER";
@@ -146,7 +148,7 @@ static int add(struct session *session, const char *raft_addr)
 {
     char start[800], done[1200];
     cJSON *body = body_of("raft_addr", raft_addr, session->flags.learner);
-    write_start(session, raft_addr, start, sizeof start);
+    format_start_command(session, raft_addr, start, sizeof start);
     snprintf(done, sizeof done,
              "A member is expected at %.270s; start it within ten minutes, with an empty "
              "--data-dir:\n%s",
@@ -162,7 +164,7 @@ static int replace(struct session *session, const char *old, const char *new)
     bool is_address = strchr(new, ':') != NULL;
     cJSON *body = body_of(is_address ? "raft_addr" : "to", new, false);
     if (is_address) {
-        write_start(session, new, start, sizeof start);
+        format_start_command(session, new, start, sizeof start);
         snprintf(done, sizeof done,
                  "%.270s leaves when the member at %.270s has caught up; start it with an empty "
                  "--data-dir:\n%s",

@@ -210,20 +210,24 @@ int client_show_document(struct session *session, const char *path, void (*print
  * {"kvs":[A,B],"more":true}, that is A,B. */
 static struct holdfast_bytes items_of(struct holdfast_bytes json)
 {
+    enum { ARRAY_DEPTH = 2 }; /* The page's own object is at depth 1. */
     const char *p = json.data, *end = p + json.size, *begin = NULL;
     bool quoted = false;
     int depth = 0;
     for (; p < end; p++) {
-        if (quoted && *p == '\\')
+        if (quoted && *p == '\\') {
             p++;
-        else if (*p == '"')
+        } else if (*p == '"') {
             quoted = !quoted;
-        else if (quoted)
-            continue;
-        else if ((*p == '[' || *p == '{') && ++depth == 2)
-            begin = p + 1;
-        else if ((*p == ']' || *p == '}') && depth-- == 2)
-            break;
+        } else if (!quoted && (*p == '[' || *p == '{')) {
+            depth++;
+            if (depth == ARRAY_DEPTH)
+                begin = p + 1;
+        } else if (!quoted && (*p == ']' || *p == '}')) {
+            if (depth == ARRAY_DEPTH)
+                break;
+            depth--;
+        }
     }
     return begin == NULL || p >= end ? holdfast_bytes("", 0)
                                      : holdfast_bytes(begin, (size_t)(p - begin));
@@ -241,15 +245,18 @@ static void add_to_document(struct pager *pager)
     pager->in_document = true;
 }
 
-static const char OVERTAKEN[] = "the list is incomplete: run it again; if this recurs, read its "
-                                "output faster, or let the nodes keep a longer history";
+static const char COMPACTED_MEANWHILE_HINT[] =
+    "the list is incomplete: run it again; if this recurs, read its "
+    "output faster, or let the nodes keep a longer history";
 
 bool pager_next(struct session *session, struct pager *pager)
 {
     struct holdfast_result *last = pager->page, *next;
     uint64_t limit = session->flags.limit != 0 ? session->flags.limit : UINT64_MAX;
-    if (last != NULL &&
-        (!last->more || pager->count >= limit || fflush(stdout) != 0 || ferror(stdout)))
+    if (last != NULL && (!last->more || pager->count >= limit))
+        return false;
+    bool output_failed = last != NULL && (fflush(stdout) != 0 || ferror(stdout));
+    if (output_failed)
         return false;
     uint32_t wanted = limit - pager->count <= PAGE_KEYS_MAX ? (uint32_t)(limit - pager->count) : 0;
     if (pager->range != NULL) {
@@ -262,12 +269,15 @@ bool pager_next(struct session *session, struct pager *pager)
         next = holdfast_history(session->db, pager->history, &session->call);
     }
     if (next->error != HOLDFAST_OK) {
-        bool overtaken = next->error == HOLDFAST_COMPACTED && last != NULL && pager->range != NULL;
+        bool compacted_meanwhile =
+            next->error == HOLDFAST_COMPACTED && last != NULL && pager->range != NULL;
         /* If the JSON document has begun, the error must not be printed into it.  The caller closes
          * the document with "more":true instead. */
-        session->flags.json &= !pager->in_document;
-        pager->status =
-            client_fail_with(session, next, overtaken ? OVERTAKEN : hint_for(session, next));
+        if (pager->in_document)
+            session->flags.json = false;
+        pager->status = client_fail_with(session, next,
+                                         compacted_meanwhile ? COMPACTED_MEANWHILE_HINT
+                                                             : hint_for(session, next));
         return false;
     }
     pager->revision = last != NULL ? pager->revision : next->revision;
@@ -289,12 +299,21 @@ void pager_print_end(const struct pager *pager)
     printf(",\"revision\":%" PRIu64, pager->revision);
 }
 
+/* Returns the size of the character at `p` if it can be printed as it is, and 0 if its first byte
+ * must be escaped. */
+static size_t printable_size(const unsigned char *p, size_t size, bool percent)
+{
+    if (!percent)
+        return text_printable(p, size);
+    bool is_visible_ascii = *p > ' ' && *p < 0x7f;
+    return is_visible_ascii && *p != '%' ? 1 : 0;
+}
+
 void client_print_bytes(struct holdfast_bytes bytes, bool percent)
 {
     const unsigned char *p = bytes.data;
     for (size_t i = 0; i < bytes.size;) {
-        size_t n = percent ? p[i] > ' ' && p[i] < 0x7f && p[i] != '%'
-                           : text_printable(p + i, bytes.size - i);
+        size_t n = printable_size(p + i, bytes.size - i, percent);
         if (n > 0)
             fwrite(p + i, 1, n, stdout);
         else if (percent)
@@ -323,8 +342,11 @@ void table_add(struct table *table, const char *const *texts)
 static size_t width_of(const char *text)
 {
     size_t n = 0;
-    for (; *text != '\0'; text++)
-        n += ((unsigned char)*text & 0xc0) != 0x80;
+    for (; *text != '\0'; text++) {
+        bool is_continuation = ((unsigned char)*text & 0xc0) == 0x80;
+        if (!is_continuation)
+            n++;
+    }
     return n;
 }
 

@@ -70,10 +70,12 @@ int client_history(struct session *session, int argc, char **argv)
     const struct client_flags *flags = &session->flags;
     struct holdfast_history history = HOLDFAST_HISTORY_INIT;
     struct pager pager = { .history = &history };
-    if ((argc == 1) == (flags->prefix != NULL) || (argc == 1 && argv[0][0] == '\0'))
+    bool has_key = argc == 1;
+    bool has_prefix = flags->prefix != NULL;
+    if (has_key == has_prefix || (has_key && argv[0][0] == '\0'))
         return usage_error("history takes a key, or --prefix=PREFIX for all keys with that prefix");
-    if (!client_key(argc == 1 ? argv[0] : flags->prefix, flags->percent,
-                    argc == 1 ? &history.key : &history.prefix))
+    if (!client_key(has_key ? argv[0] : flags->prefix, flags->percent,
+                    has_key ? &history.key : &history.prefix))
         return COMMAND_USAGE;
     history.keys_only = flags->keys_only;
     while (pager_next(session, &pager))
@@ -82,8 +84,9 @@ int client_history(struct session *session, int argc, char **argv)
     if (pager.page != NULL)
         print_history_end(&pager);
     holdfast_result_free(pager.page);
-    return pager.status != COMMAND_OK || pager.count > 0 || argc == 0 ? pager.status
-                                                                      : client_no_history();
+    if (pager.status == COMMAND_OK && has_key && pager.count == 0)
+        return client_no_history();
+    return pager.status;
 }
 
 /* ---- compact */
@@ -128,9 +131,12 @@ int client_compact(struct session *session, int argc, char **argv)
 static bool is_printable(struct holdfast_bytes bytes)
 {
     const unsigned char *p = bytes.data;
-    for (size_t i = 0, n; i < bytes.size; i += n)
-        if ((n = text_printable(p + i, bytes.size - i)) == 0)
+    for (size_t i = 0; i < bytes.size;) {
+        size_t character_size = text_printable(p + i, bytes.size - i);
+        if (character_size == 0)
             return false;
+        i += character_size;
+    }
     return true;
 }
 
@@ -170,7 +176,11 @@ void client_print_undo(const struct session *session, struct holdfast_bytes key_
         fputs(" --all\n", stderr);
         return;
     }
-    const char *before = flags->prefix != NULL ? " --prefix=" : looks_like_flag ? " -- " : " ";
+    const char *before = " ";
+    if (flags->prefix != NULL)
+        before = " --prefix=";
+    else if (looks_like_flag)
+        before = " -- ";
     text_shell_word(stderr, before, slice_of(key_or_prefix.data, key_or_prefix.size), percent);
     fputc('\n', stderr);
 }

@@ -78,9 +78,16 @@ static char *next_command(const char *text, int state)
         word = own;
     }
     for (;;) {
-        const char *name = command->name != NULL ? command++->name : *word != NULL ? *word++ : NULL;
-        if (name == NULL)
+        const char *name;
+        if (command->name != NULL) {
+            name = command->name;
+            command++;
+        } else if (*word != NULL) {
+            name = *word;
+            word++;
+        } else {
             return NULL;
+        }
         if (strncmp(name, text, strlen(text)) == 0 && strcmp(name, "shell") != 0)
             return strdup(name);
     }

@@ -7,6 +7,15 @@
 #include <stdio.h>
 #include <string.h>
 
+static char unescape(char after_backslash)
+{
+    if (after_backslash == 'n')
+        return '\n';
+    if (after_backslash == 't')
+        return '\t';
+    return after_backslash;
+}
+
 /* Copies the quoted text that begins at `in` to *out without its quotes, and advances *out.
  * Returns the position after the closing quote, or NULL if the quote is not closed. */
 static const char *copy_quoted(const char *in, char **out)
@@ -24,7 +33,7 @@ static const char *copy_quoted(const char *in, char **out)
             return NULL;
         if (strchr("nt\"\\", *in) == NULL) /* An unknown escape keeps its backslash. */
             *(*out)++ = '\\';
-        *(*out)++ = *in == 'n' ? '\n' : *in == 't' ? '\t' : *in;
+        *(*out)++ = unescape(*in);
     }
     return in + 1;
 }
@@ -52,13 +61,15 @@ int words_split(char *line, char **words, int max, char *why)
                     return -1;
                 }
             } else {
-                in += *in == '\\' && in[1] != '\0';
+                if (*in == '\\' && in[1] != '\0')
+                    in++;
                 *out++ = *in++;
             }
         }
         /* Step over the separator before ending the word, because the word's NUL may overwrite
          * it. */
-        in += *in != '\0';
+        if (*in != '\0')
+            in++;
         *out++ = '\0';
     }
 }

@@ -45,9 +45,10 @@ static bool mark_listed(struct status_table *status_table, const char *id)
         if (strcmp(status_table->seen[i], id) == 0)
             return false;
     }
-    if (status_table->n_seen < HOLDFAST_NODES_MAX)
-        snprintf(status_table->seen[status_table->n_seen++], sizeof status_table->seen[0], "%s",
-                 id);
+    if (status_table->n_seen < HOLDFAST_NODES_MAX) {
+        snprintf(status_table->seen[status_table->n_seen], sizeof status_table->seen[0], "%s", id);
+        status_table->n_seen++;
+    }
     return true;
 }
 
@@ -57,7 +58,8 @@ static void write_json(struct status_table *status_table, struct holdfast_bytes 
     const char *text = json.data;
     while (json.size > 0 && text[json.size - 1] == '\n')
         json.size--;
-    fputs(status_table->written++ == 0 ? "{\"nodes\":[" : ",", stdout);
+    fputs(status_table->written == 0 ? "{\"nodes\":[" : ",", stdout);
+    status_table->written++;
     fwrite(json.data, 1, json.size, stdout);
 }
 
@@ -111,19 +113,20 @@ static void add_unreachable(struct status_table *status_table, const struct hold
     cJSON *row = cJSON_CreateObject();
     if (member != NULL && status_table->json)
         cJSON_AddStringToObject(row, "id", member->id);
-    if (member != NULL)
-        cJSON_AddStringToObject(row, "name",
-                                member->name[0] != '\0' || status_table->json ? member->name
-                                                                              : member->raft_addr);
-    if (member != NULL)
+    if (member != NULL) {
+        bool shows_address = member->name[0] == '\0' && !status_table->json;
+        cJSON_AddStringToObject(row, "name", shows_address ? member->raft_addr : member->name);
         cJSON_AddStringToObject(row, "raft_addr", member->raft_addr);
+    }
     cJSON_AddStringToObject(row, status_table->json ? "http_addr" : "endpoint", address);
     bool is_witness =
         status_table->witness_refused && member != NULL && strcmp(member->role, "witness") == 0;
-    cJSON_AddStringToObject(row, "state",
-                            is_witness                         ? "witness"
-                            : is_waiting(status_table, member) ? "waiting"
-                                                               : "unreachable");
+    const char *state = "unreachable";
+    if (is_witness)
+        state = "witness";
+    else if (is_waiting(status_table, member))
+        state = "waiting";
+    cJSON_AddStringToObject(row, "state", state);
     if (!status_table->json) {
         cJSON_AddItemToArray(status_table->rows, row);
         return;

@@ -94,7 +94,10 @@ int client_watch(struct session *session, int argc, char **argv)
     struct holdfast_range range = HOLDFAST_RANGE_INIT;
     if (!client_range(flags, argc, argv, &range))
         return COMMAND_USAGE;
-    *(flags->exact ? &watch.key : &watch.prefix) = range.prefix;
+    if (flags->exact)
+        watch.key = range.prefix;
+    else
+        watch.prefix = range.prefix;
     watch.match = range.match;
     struct holdfast_result *result = watch_on(session, &watch);
     if (result->error == HOLDFAST_COMPACTED && !watch.initial)

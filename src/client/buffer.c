@@ -18,20 +18,24 @@ void buffer_free(struct buffer *buffer)
     memset(buffer, 0, sizeof(*buffer));
 }
 
+enum { FIRST_CAPACITY = 256 };
+
 /* Makes room for `size` more bytes and a final NUL.  Returns false if this or an earlier allocation
  * has failed. */
 static bool buffer_reserve(struct buffer *buffer, size_t size)
 {
     if (buffer->failed)
         return false;
-    if (size >= SIZE_MAX / 4 - buffer->size) {
+    /* Stay far enough below SIZE_MAX that doubling the capacity cannot overflow. */
+    const size_t size_max = SIZE_MAX / 4;
+    if (size >= size_max - buffer->size) {
         buffer->failed = true;
         return false;
     }
     size_t needed = buffer->size + size + 1;
     if (needed <= buffer->capacity)
         return true;
-    size_t capacity = buffer->capacity < 256 ? 256 : buffer->capacity * 2;
+    size_t capacity = buffer->capacity < FIRST_CAPACITY ? FIRST_CAPACITY : buffer->capacity * 2;
     if (capacity < needed)
         capacity = needed;
     char *data = realloc(buffer->data, capacity);
@@ -92,7 +96,8 @@ void buffer_percent(struct buffer *buffer, struct holdfast_bytes bytes, bool kee
 
 void param_add(struct buffer *target, const char *text)
 {
-    buffer_text(target, strchr(target->data == NULL ? "" : target->data, '?') == NULL ? "?" : "&");
+    bool has_query = target->data != NULL && strchr(target->data, '?') != NULL;
+    buffer_text(target, has_query ? "&" : "?");
     buffer_text(target, text);
 }
 
@@ -160,6 +165,7 @@ void buffer_json_bytes(struct buffer *buffer, const char *name, struct holdfast_
 
 void wipe_secret(void *secret, size_t size)
 {
+    /* The compiler cannot know what a volatile pointer calls, so it must keep the call. */
     static void *(*const volatile fill)(void *, int, size_t) = memset;
     fill(secret, 0, size);
 }

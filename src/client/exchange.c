@@ -14,6 +14,9 @@
 #include <string.h>
 #include <strings.h>
 
+/* A longer Retry-After header is treated as this long. */
+enum { RETRY_AFTER_MAX_S = 3600 };
+
 /* The state that libcurl's callbacks share during one exchange. */
 struct sending {
     struct exchange *exchange;
@@ -22,7 +25,7 @@ struct sending {
     const struct cancel *cancel;
     const struct holdfast_sink *sink;
     size_t answer_max;
-    unsigned times; /* How many times libcurl was about to send the request. */
+    unsigned sends_begun; /* How many times libcurl was about to send the request. */
     bool too_big;
     /* True if libcurl wanted to resolve the host name, because it had no open connection to
      * reuse. */
@@ -33,7 +36,8 @@ static int on_send(void *arg, char *remote_ip, char *local_ip, int remote_port, 
 {
     struct sending *sending = arg;
     (void)remote_ip, (void)local_ip, (void)remote_port, (void)local_port;
-    return sending->times++ == 0 ? CURL_PREREQFUNC_OK : CURL_PREREQFUNC_ABORT;
+    sending->sends_begun++;
+    return sending->sends_begun == 1 ? CURL_PREREQFUNC_OK : CURL_PREREQFUNC_ABORT;
 }
 
 static int on_lookup(void *resolver, void *reserved, void *arg)
@@ -59,14 +63,20 @@ static bool is_for_sink(const struct sending *sending)
     return status == 200;
 }
 
+/* Passes a piece of the body to the application.  Its callbacks may fork, so forks are allowed
+ * meanwhile, and a child stops the transfer.  Returns 0 to make libcurl abort. */
 static size_t write_to_sink(struct sending *sending, const char *data, size_t size)
 {
     const struct holdfast_sink *sink = sending->sink;
     struct exchange *exchange = sending->exchange;
     fork_allow();
-    bool more = (exchange->sink_begun || sink->begin(sink->arg, &exchange->snapshot)) &&
-                !is_inherited(sending) && sink->data(sink->arg, data, size) &&
-                !is_inherited(sending);
+    bool more = true;
+    if (!exchange->sink_begun)
+        more = sink->begin(sink->arg, &exchange->snapshot);
+    if (more && !is_inherited(sending))
+        more = sink->data(sink->arg, data, size);
+    if (is_inherited(sending))
+        more = false;
     fork_block();
     exchange->sink_begun = true;
     exchange->sink_ended = !more;
@@ -129,6 +139,19 @@ static void take_snapshot_header(struct holdfast_snapshot *out, const char *line
             *headers[i].value = strtoull(text, NULL, headers[i].base);
 }
 
+/* Keeps only the scheme, host and port of a Location header.  A redirect may send us to another
+ * node, but must never change the path or the query of the request. */
+static void take_location(struct exchange *exchange, const char *url)
+{
+    const char *separator = strstr(url, "://");
+    if (separator == NULL)
+        return;
+    const char *host = separator + strlen("://");
+    size_t length = (size_t)(host - url) + strcspn(host, "/?#");
+    if (length < sizeof(exchange->location))
+        snprintf(exchange->location, sizeof(exchange->location), "%.*s", (int)length, url);
+}
+
 static size_t on_header(char *line, size_t size, size_t n, void *arg)
 {
     struct exchange *exchange = ((struct sending *)arg)->exchange;
@@ -139,17 +162,10 @@ static size_t on_header(char *line, size_t size, size_t n, void *arg)
     if (header_value(line, bytes, "Holdfast-Revision", text, sizeof(text))) {
         exchange->revision = strtoull(text, NULL, 10);
     } else if (header_value(line, bytes, "Retry-After", text, sizeof(text))) {
-        unsigned long seconds = strtoul(text, NULL, 10);
-        exchange->retry_after_ms = seconds > 3600 ? 3600 * 1000u : (uint32_t)seconds * 1000u;
+        uint64_t seconds = min_u64(strtoul(text, NULL, 10), RETRY_AFTER_MAX_S);
+        exchange->retry_after_ms = (uint32_t)seconds * 1000;
     } else if (header_value(line, bytes, "Location", text, sizeof(text))) {
-        /* Keep only the scheme, host and port.  A redirect may send us to another node, but must
-         * never change the path or the query of the request. */
-        char *authority = strstr(text, "://");
-        size_t length = authority == NULL
-                            ? SIZE_MAX
-                            : (size_t)(authority - text) + 3 + strcspn(authority + 3, "/?#");
-        if (length < sizeof(exchange->location))
-            snprintf(exchange->location, sizeof(exchange->location), "%.*s", (int)length, text);
+        take_location(exchange, text);
     }
     return bytes;
 }
@@ -157,18 +173,18 @@ static size_t on_header(char *line, size_t size, size_t n, void *arg)
 static struct curl_slist *make_headers(struct holdfast *db, const struct request *request)
 {
     char type[128], identity[TOKEN_MAX + 32] = "";
-    const struct write_key *with = request->key;
-    char key[sizeof(with->key) + 32] = "", done[sizeof(with->done) + 32] = "";
-    if (with != NULL)
-        snprintf(key, sizeof(key), "Idempotency-Key: %s", with->key);
-    if (with != NULL && with->done[0] != '\0')
-        snprintf(done, sizeof(done), "Idempotency-Done: %s", with->done);
+    const struct write_key *write_key = request->key;
+    char key[sizeof(write_key->key) + 32] = "", done[sizeof(write_key->done) + 32] = "";
+    if (write_key != NULL)
+        snprintf(key, sizeof(key), "Idempotency-Key: %s", write_key->key);
+    if (write_key != NULL && write_key->done[0] != '\0')
+        snprintf(done, sizeof(done), "Idempotency-Done: %s", write_key->done);
     snprintf(type, sizeof(type), "Content-Type: %s",
              request->content_type == NULL ? "" : request->content_type);
     pthread_mutex_lock(&db->lock);
     if (db->token[0] != '\0')
         snprintf(identity, sizeof(identity), "Authorization: Bearer %s",
-                 with != NULL ? with->token : db->token);
+                 write_key != NULL ? write_key->token : db->token);
     pthread_mutex_unlock(&db->lock);
     const char *const lines[] = {
         "Accept: application/json", type, "Expect:", identity, key, done,
@@ -229,7 +245,7 @@ static enum exchange_end classify_end(CURLcode code, const struct sending *sendi
         return EXCHANGE_COMPLETED;
     if (sending->too_big)
         return EXCHANGE_TOO_BIG;
-    if (sending->times > 0)
+    if (sending->sends_begun > 0)
         return EXCHANGE_LOST;
     return code == CURLE_OUT_OF_MEMORY ? EXCHANGE_NO_MEMORY : EXCHANGE_NOT_SENT;
 }
@@ -242,8 +258,8 @@ static void record_outcome(const struct holdfast *db, const char *node, CURLcode
     long status = 0;
     curl_easy_getinfo(sending->curl, CURLINFO_RESPONSE_CODE, &status);
     out->status = (int)status;
-    out->end =
-        out->body.failed && sending->times == 0 ? EXCHANGE_NO_MEMORY : classify_end(code, sending);
+    out->end = out->body.failed && sending->sends_begun == 0 ? EXCHANGE_NO_MEMORY
+                                                             : classify_end(code, sending);
     out->timed_out = code == CURLE_OPERATION_TIMEDOUT;
     if (out->error[0] == '\0')
         snprintf(out->error, sizeof(out->error), "%s", curl_easy_strerror(code));
@@ -274,7 +290,7 @@ static CURLcode perform(const char *node, struct sending *sending)
     CURLcode code = forget != NULL ? transfer(sending) : CURLE_OUT_OF_MEMORY;
     /* A reused connection broke after the request was sent, and libcurl wanted a new connection to
      * send it again.  The request must not be repeated here. */
-    if (sending->needs_lookup && sending->times > 0) {
+    if (sending->needs_lookup && sending->sends_begun > 0) {
         snprintf(out->error, sizeof(out->error), "connection closed");
     } else if (sending->needs_lookup) {
         uint64_t began_ms = monotonic_ms();
@@ -289,6 +305,15 @@ static CURLcode perform(const char *node, struct sending *sending)
     curl_slist_free_all(forget);
     curl_slist_free_all(addresses);
     return code;
+}
+
+/* Returns the timeout to ask of the node.  The node must time out slightly before we do, so that
+ * its response still arrives in time. */
+static uint32_t node_timeout_ms(uint32_t timeout_ms)
+{
+    uint64_t usual_margin_ms = timeout_ms / 10;
+    uint64_t least_margin_ms = min_u64(MARGIN_MIN_MS, timeout_ms / 2);
+    return timeout_ms - (uint32_t)max_u64(usual_margin_ms, least_margin_ms);
 }
 
 void exchange_run(struct holdfast *db, struct connection *connection, const struct request *request,
@@ -309,10 +334,7 @@ void exchange_run(struct holdfast *db, struct connection *connection, const stru
     out->snapshot.node = node;
     buffer_format(&url, "%s", node);
     buffer_text(&url, request->target);
-    /* Ask the node to time out slightly before we do, so that its response still arrives in
-     * time. */
-    uint64_t margin_ms = max_u64(timeout_ms / 10, min_u64(timeout_ms / 2, MARGIN_MIN_MS));
-    uint32_t node_ms = timeout_ms - (uint32_t)margin_ms;
+    uint32_t node_ms = node_timeout_ms(timeout_ms);
     if (request->takes_timeout)
         buffer_format(&url, "%ctimeout=%ums", strchr(request->target, '?') == NULL ? '?' : '&',
                       node_ms);

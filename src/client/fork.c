@@ -82,13 +82,16 @@ static void in_child(void)
             disconnect((int)fd);
     sockets.size = 0;
     for (struct holdfast *db = handles; db != NULL; db = db->next) {
-        for (struct connection *idle; (idle = db->idle) != NULL; abandoned = idle) {
+        while (db->idle != NULL) {
+            struct connection *idle = db->idle;
             db->idle = idle->next;
             idle->next = abandoned;
+            abandoned = idle;
         }
-        /* Also drop the finished idempotency keys in `done`: the parent reports those to the
-         * cluster. */
-        db->n_idle = db->n_done = 0;
+        db->n_idle = 0;
+        /* The parent tells the cluster which idempotency keys it may forget, so the child drops its
+         * copy of that list. */
+        db->n_done = 0;
     }
     unlock_handles();
     /* Initialize the lock again instead of unlocking it.  Only the thread that took a write lock
@@ -141,7 +144,8 @@ void fork_remove_handle(struct holdfast *db)
 static bool mark_socket(int fd, bool ours)
 {
     pthread_mutex_lock(&lock);
-    for (sockets.failed = false; ours && sockets.size <= (size_t)fd && !sockets.failed;)
+    sockets.failed = false;
+    while (ours && sockets.size <= (size_t)fd && !sockets.failed)
         buffer_add(&sockets, "", 1);
     bool fits = (size_t)fd < sockets.size;
     if (fits)
@@ -184,17 +188,19 @@ CURLcode fork_perform(CURLM *multi, CURL *curl, const struct cancel *cancel)
     curl_easy_setopt(curl, CURLOPT_CLOSESOCKETFUNCTION, close_socket);
     fork_block();
     CURLMcode code = curl_multi_add_handle(multi, curl);
-    while (code == CURLM_OK && !stopped &&
-           (code = curl_multi_perform(multi, &running)) == CURLM_OK && running > 0) {
+    while (code == CURLM_OK && !stopped) {
+        code = curl_multi_perform(multi, &running);
+        if (code != CURLM_OK || running == 0)
+            break;
         fork_allow();
         code = curl_multi_poll(multi, NULL, 0, POLL_MS, NULL);
         stopped = (cancel != NULL && cancel->wanted(cancel->arg)) || fork_is_inherited(began);
         fork_block();
     }
     const CURLMsg *done = curl_multi_info_read(multi, &queued);
-    CURLcode result = done != NULL ? done->data.result
-                      : stopped    ? CURLE_ABORTED_BY_CALLBACK
-                                   : CURLE_OUT_OF_MEMORY;
+    CURLcode result = stopped ? CURLE_ABORTED_BY_CALLBACK : CURLE_OUT_OF_MEMORY;
+    if (done != NULL)
+        result = done->data.result;
     curl_multi_remove_handle(multi, curl);
     fork_allow();
     return result;

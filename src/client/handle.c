@@ -8,6 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+enum { DEFAULT_ANSWER_MAX = 128 * 1024 * 1024 };
+
 static pthread_once_t curl_once = PTHREAD_ONCE_INIT;
 static bool handles_forks;
 
@@ -15,7 +17,8 @@ static void init_curl(void)
 {
     /* If the process forks while pthread_once runs this function, the child runs it again.  The
      * fork handlers must then not be registered twice. */
-    handles_forks = handles_forks || fork_init();
+    if (!handles_forks)
+        handles_forks = fork_init();
     fork_block();
     curl_global_init(CURL_GLOBAL_DEFAULT);
     fork_allow();
@@ -74,7 +77,7 @@ enum holdfast_error holdfast_open(const char *endpoints, const struct holdfast_o
     }
     snprintf(db->token, sizeof(db->token), "%s", o.token != NULL ? o.token : "");
     db->nodes.only_endpoints = o.only_endpoints;
-    db->nodes.secret = db->token[0] != '\0' && !o.insecure;
+    db->nodes.protect_token = db->token[0] != '\0' && !o.insecure;
     if (!tls_files_readable(db, why) ||
         !nodes_init(&db->nodes, endpoints, db->cacert != NULL || db->cert != NULL, why))
         return open_fail(db, HOLDFAST_BAD_ARGUMENT, why, message);
@@ -89,7 +92,7 @@ enum holdfast_error holdfast_open(const char *endpoints, const struct holdfast_o
         return open_fail(db, HOLDFAST_NO_MEMORY, "out of memory", message);
     db->timeout_ms = o.timeout_ms == 0 ? DEFAULT_TIMEOUT_MS : o.timeout_ms;
     db->keyless = (o.flags & HOLDFAST_NO_IDEMPOTENCY_KEYS) != 0;
-    db->answer_max = o.answer_max == 0 ? (size_t)128 << 20 : o.answer_max;
+    db->answer_max = o.answer_max == 0 ? DEFAULT_ANSWER_MAX : o.answer_max;
     fork_add_handle(db);
     *out = db;
     return HOLDFAST_OK;

@@ -49,6 +49,19 @@ static void generate_key(char key[OWN_KEY_SIZE + 1])
         snprintf(key, OWN_KEY_SIZE + 1, "%016llx%016llx", bits[0], bits[1]);
 }
 
+/* Moves up to DONE_PER_WRITE keys of finished writes from the handle to `header`, separated by
+ * spaces.  The caller holds the handle's lock. */
+static void take_done_keys(struct holdfast *db, char *header)
+{
+    char *end = header;
+    for (int i = 0; i < DONE_PER_WRITE && db->n_done > 0; i++) {
+        if (i > 0)
+            end = stpcpy(end, " ");
+        db->n_done--;
+        end = stpcpy(end, db->done[db->n_done]);
+    }
+}
+
 const char *idempotency_begin(struct holdfast *db, const struct request *request, const char *given,
                               uint32_t timeout_ms, struct write_key *out)
 {
@@ -58,17 +71,16 @@ const char *idempotency_begin(struct holdfast *db, const struct request *request
                           !token_is_valid(given)))
         return "an idempotency key must be 1 to 64 visible ASCII characters";
     out->own = given == NULL;
-    out->window_s = out->own && timeout_ms / 1000 < WINDOW_FULL_S
-                        ? timeout_ms / 1000 + WINDOW_SLACK_S
-                        : WINDOW_FULL_S;
+    uint32_t timeout_s = timeout_ms / 1000;
+    bool expires_early = out->own && timeout_s < WINDOW_FULL_S;
+    out->window_s = expires_early ? timeout_s + WINDOW_SLACK_S : WINDOW_FULL_S;
     pthread_mutex_lock(&db->lock);
     if (given != NULL)
         strcpy(out->key, given);
     else if (!db->keyless)
         generate_key(out->key);
-    char *end = out->done;
-    for (int i = 0; out->key[0] != '\0' && i < DONE_PER_WRITE && db->n_done > 0; i++)
-        end = stpcpy(stpcpy(end, i > 0 ? " " : ""), db->done[--db->n_done]);
+    if (out->key[0] != '\0')
+        take_done_keys(db, out->done);
     strcpy(out->token, db->token);
     pthread_mutex_unlock(&db->lock);
     return NULL;
@@ -106,7 +118,9 @@ void idempotency_end(struct holdfast *db, struct write_key *key, struct holdfast
     if (key->key[0] == '\0' || !key->own || key->outcome_unknown)
         return;
     pthread_mutex_lock(&db->lock);
-    if (db->n_done < DONE_MAX)
-        memcpy(db->done[db->n_done++], key->key, OWN_KEY_SIZE + 1);
+    if (db->n_done < DONE_MAX) {
+        memcpy(db->done[db->n_done], key->key, OWN_KEY_SIZE + 1);
+        db->n_done++;
+    }
     pthread_mutex_unlock(&db->lock);
 }

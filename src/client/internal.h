@@ -154,7 +154,7 @@ struct nodes {
     bool only_endpoints;
     /* True if requests carry a token that must not cross the network in plain text.  Plain HTTP is
      * then allowed only to this machine. */
-    bool secret;
+    bool protect_token;
 };
 
 /* Parses one entry of a list of endpoints, and writes it to `out` as "scheme://host:port".

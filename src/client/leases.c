@@ -22,8 +22,8 @@
 #include <string.h>
 
 enum {
-    TTL_MS = 15 * 1000,
-    PARTS = 4,
+    DEFAULT_TTL_MS = 15 * 1000,
+    RENEWALS_PER_TTL = 4,
     LOCK_RENEW_MAX_MS = 1000,
     RENEW_AGAIN_MS = 50,
     /* The longest single sleep.  The timer of a condition variable stops while the machine is
@@ -66,8 +66,10 @@ static struct holdfast_result *check_key(const struct holdfast_lease *lease,
     range.limit = 1;
     range.keys_only = true;
     struct holdfast_result *r = holdfast_list(lease->db, &range, call);
-    if (r->error != HOLDFAST_OK || (r->n_kvs == 1 && r->kvs->create_revision == lease->token &&
-                                    r->kvs->lease != NULL && strcmp(r->kvs->lease, lease->id) == 0))
+    if (r->error != HOLDFAST_OK)
+        return r;
+    bool is_same_key = r->n_kvs == 1 && r->kvs->create_revision == lease->token;
+    if (is_same_key && r->kvs->lease != NULL && strcmp(r->kvs->lease, lease->id) == 0)
         return r;
     holdfast_result_free(r);
     return result_failure(HOLDFAST_NOT_FOUND, "the key of the lock was deleted or replaced");
@@ -128,15 +130,32 @@ static bool stop_threads(struct holdfast_lease *lease)
     return revoked;
 }
 
+/* Returns the remaining time at which the lease counts as lost: the last quarter of its time to
+ * live, which the application gets to stop its work. */
+static uint64_t reserve_ms(const struct holdfast_lease *lease)
+{
+    return lease->options.ttl_ms / RENEWALS_PER_TTL;
+}
+
 static void *renew_loop(void *arg)
 {
     struct holdfast_lease *lease = arg;
-    uint64_t ttl_ms = lease->options.ttl_ms, part = ttl_ms / PARTS, pause_ms = 0, left;
-    uint64_t due = ttl_ms - (lease->key.size > 0 ? min_u64(part, LOCK_RENEW_MAX_MS) : part);
-    while (sleep_unless_stopped(lease, pause_ms) && (left = holdfast_lease_left_ms(lease)) > part) {
-        pause_ms = left > due ? left - due : RENEW_AGAIN_MS;
-        if (left <= due)
-            holdfast_result_free(renew(lease, left - part));
+    bool is_lock = lease->key.size > 0;
+    uint64_t interval_ms = lease->options.ttl_ms / RENEWALS_PER_TTL;
+    if (is_lock)
+        interval_ms = min_u64(interval_ms, LOCK_RENEW_MAX_MS);
+    uint64_t renew_at_left_ms = lease->options.ttl_ms - interval_ms;
+    uint64_t pause_ms = 0;
+    while (sleep_unless_stopped(lease, pause_ms)) {
+        uint64_t left_ms = holdfast_lease_left_ms(lease);
+        if (left_ms <= reserve_ms(lease))
+            break;
+        if (left_ms > renew_at_left_ms) {
+            pause_ms = left_ms - renew_at_left_ms;
+        } else {
+            holdfast_result_free(renew(lease, left_ms - reserve_ms(lease)));
+            pause_ms = RENEW_AGAIN_MS;
+        }
     }
     return NULL;
 }
@@ -145,9 +164,13 @@ static void *report_loss(void *arg)
 {
     struct holdfast_lease *lease = arg;
     const struct holdfast_lease_options *o = &lease->options;
-    for (uint64_t left, part = o->ttl_ms / PARTS; (left = holdfast_lease_left_ms(lease)) > part;)
-        if (!sleep_unless_stopped(lease, left - part))
+    for (;;) {
+        uint64_t left_ms = holdfast_lease_left_ms(lease);
+        if (left_ms <= reserve_ms(lease))
+            break;
+        if (!sleep_unless_stopped(lease, left_ms - reserve_ms(lease)))
             return NULL;
+    }
     bool revoked = stop_threads(lease);
     if (o->lost != NULL)
         o->lost(o->arg, revoked);
@@ -168,7 +191,7 @@ static struct holdfast_lease *lease_new(struct holdfast *db,
     if (options != NULL)
         memcpy(&lease->options, options, (size_t)min_u64(options->size, sizeof(*options)));
     if (lease->options.ttl_ms == 0)
-        lease->options.ttl_ms = TTL_MS;
+        lease->options.ttl_ms = DEFAULT_TTL_MS;
     pthread_mutex_init(&lease->lock, NULL);
     pthread_condattr_init(&monotonic);
     pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
@@ -206,7 +229,7 @@ static bool read_grant(struct holdfast_lease *lease, struct holdfast_result *r)
     if (valid)
         memcpy(lease->id, id, ID_SIZE);
     /* Only the response for a lock has a fencing token, and with it a key. */
-    if (token > 0 && token < 0x1p63) {
+    if (token > 0 && token < (double)INT64_MAX) {
         lease->token = (uint64_t)token;
         valid = valid && response_read_key(result, json, &key);
         if (valid)
@@ -218,7 +241,7 @@ static bool read_grant(struct holdfast_lease *lease, struct holdfast_result *r)
 
 /* Renews a new lease once, and starts its two threads.  Returns NULL on success, or else an error
  * result. */
-static struct holdfast_result *start(struct holdfast_lease *lease)
+static struct holdfast_result *start_threads(struct holdfast_lease *lease)
 {
     sigset_t all, before;
     if (lease->key.failed)
@@ -229,20 +252,23 @@ static struct holdfast_result *start(struct holdfast_lease *lease)
     if (renewed->error != HOLDFAST_OK)
         return renewed;
     holdfast_result_free(renewed);
-    if (holdfast_lease_left_ms(lease) <= lease->options.ttl_ms / PARTS)
+    if (holdfast_lease_left_ms(lease) <= reserve_ms(lease))
         return result_failure(HOLDFAST_TIMEOUT, "the first renewal took most of the time to live");
     /* The new threads inherit this mask, so only the application's own threads receive signals. */
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
     int error = pthread_create(&lease->renewer, NULL, renew_loop, lease);
-    if (error == 0 && (error = pthread_create(&lease->watchdog, NULL, report_loss, lease)) != 0) {
-        stop_threads(lease);
-        pthread_join(lease->renewer, NULL);
+    if (error == 0) {
+        error = pthread_create(&lease->watchdog, NULL, report_loss, lease);
+        if (error != 0) {
+            stop_threads(lease);
+            pthread_join(lease->renewer, NULL);
+        }
     }
     pthread_sigmask(SIG_SETMASK, &before, NULL);
-    return error == 0
-               ? NULL
-               : result_failure(HOLDFAST_NO_MEMORY, "cannot start a thread to renew the lease");
+    if (error != 0)
+        return result_failure(HOLDFAST_NO_MEMORY, "cannot start a thread to renew the lease");
+    return NULL;
 }
 
 /* Takes ownership of `lease` and of `granted`, the response to the request for it.  On success,
@@ -254,10 +280,10 @@ static struct holdfast_result *start_renewing(struct holdfast_lease *lease,
 {
     struct holdfast_result *failure = granted;
     if (granted->error == HOLDFAST_OK) {
-        failure =
-            read_grant(lease, granted)
-                ? start(lease)
-                : result_failure(HOLDFAST_BROKEN_ANSWER, "the response lacks the lease or key");
+        if (read_grant(lease, granted))
+            failure = start_threads(lease);
+        else
+            failure = result_failure(HOLDFAST_BROKEN_ANSWER, "the response lacks the lease or key");
         if (failure == NULL) {
             *out = lease;
             return granted;
@@ -356,8 +382,8 @@ struct holdfast_result *holdfast_lock(struct holdfast *db, struct holdfast_bytes
         if (cancelled)
             return cancel_lock(lease, r);
         left_ms = wait_ms - min_u64(wait_ms, monotonic_ms() - begun_ms);
-        bool later = r->error == HOLDFAST_CONDITION_FAILED || r->error == HOLDFAST_TIMEOUT;
-        if (!later || left_ms < WAIT_MIN_MS)
+        bool may_wait_on = r->error == HOLDFAST_CONDITION_FAILED || r->error == HOLDFAST_TIMEOUT;
+        if (!may_wait_on || left_ms < WAIT_MIN_MS)
             return start_renewing(lease, r, out);
         holdfast_result_free(r);
     }

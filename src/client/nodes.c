@@ -43,7 +43,8 @@ static const char *parse_host(const char *p, const char *end, struct url *url)
 {
     size_t n = 0;
     url->bracketed = p < end && *p == '[';
-    p += url->bracketed;
+    if (url->bracketed)
+        p++;
     for (; p < end; p++) {
         char c = *p >= 'A' && *p <= 'Z' ? (char)(*p - 'A' + 'a') : *p;
         if (!is_host_char(c, url->bracketed))
@@ -53,8 +54,11 @@ static const char *parse_host(const char *p, const char *end, struct url *url)
         url->host[n++] = c;
     }
     url->host[n] = '\0';
-    if (url->bracketed && (p == end || *p++ != ']'))
-        return NULL;
+    if (url->bracketed) {
+        if (p == end || *p != ']')
+            return NULL;
+        p++;
+    }
     return n == 0 ? NULL : p;
 }
 
@@ -79,6 +83,19 @@ static bool has_scheme(const char *p, const char *end)
     return end - p >= 3;
 }
 
+/* Returns true for an entry such as "8002" or ":8002". */
+static bool is_bare_port(const char *p, const char *end)
+{
+    if (p == end)
+        return false;
+    if (*p == ':')
+        p++;
+    while (p < end && is_digit(*p))
+        p++;
+    return p == end;
+}
+
+/* Parses an entry over the defaults in *url.  Returns false with a message in `why`. */
 static bool url_read(const char *text, size_t size, struct url *url, char *why)
 {
     const char *p = text, *end = text + size;
@@ -93,11 +110,8 @@ static bool url_read(const char *text, size_t size, struct url *url, char *why)
     }
     if (p < end && end[-1] == '/')
         end--;
-    bool port_alone = p == text && p < end;
-    for (const char *q = p; q < end; q++)
-        port_alone = port_alone && (is_digit(*q) || (q == p && *q == ':'));
-    if (port_alone)
-        return parse_port(p + (*p == ':'), end, &url->port) ||
+    if (p == text && is_bare_port(p, end))
+        return parse_port(*p == ':' ? p + 1 : p, end, &url->port) ||
                url_fail(why, text, size, "is not a port from 1 to 65535");
     if (memchr(p, '@', (size_t)(end - p)) != NULL)
         return url_fail(why, text, size, "contains a user name");
@@ -149,7 +163,7 @@ bool url_is_https(const char *url)
 
 bool nodes_may_send(const struct nodes *nodes, const char *url, char why[HOLDFAST_MESSAGE_MAX])
 {
-    if (!nodes->secret || url_is_https(url) || url_is_loopback(url))
+    if (!nodes->protect_token || url_is_https(url) || url_is_loopback(url))
         return true;
     snprintf(why, HOLDFAST_MESSAGE_MAX,
              "the token would cross the network in plain text to %s: write https%s, or allow it "
@@ -284,8 +298,11 @@ static bool round_has(const struct round *round, const char *url)
 
 void round_add(struct round *round, const char *url)
 {
-    if (round->n_asked < sizeof(round->asked) / sizeof(round->asked[0]) && !round_has(round, url))
-        snprintf(round->asked[round->n_asked++], HOLDFAST_URL_MAX, "%s", url);
+    bool is_full = round->n_asked == sizeof(round->asked) / sizeof(round->asked[0]);
+    if (is_full || round_has(round, url))
+        return;
+    snprintf(round->asked[round->n_asked], HOLDFAST_URL_MAX, "%s", url);
+    round->n_asked++;
 }
 
 bool nodes_pick(const struct nodes *nodes, const struct round *round, bool leader_first,
@@ -303,7 +320,12 @@ bool nodes_pick(const struct nodes *nodes, const struct round *round, bool leade
         const struct known_node *node = &nodes->slots[i];
         if (node->id == 0 || round_has(round, node->url))
             continue;
-        int rank = (node->avoid_until_ms <= now_ms ? 2 : 0) + (node->id == nodes->preferred);
+        enum { RANK_ANSWERED_LAST = 1, RANK_NOT_FAILED = 2 };
+        int rank = 0;
+        if (node->avoid_until_ms <= now_ms)
+            rank += RANK_NOT_FAILED;
+        if (node->id == nodes->preferred)
+            rank += RANK_ANSWERED_LAST;
         if (best == NULL || rank > best_rank) {
             best = node;
             best_rank = rank;
@@ -319,7 +341,8 @@ uint32_t nodes_count(const struct nodes *nodes)
 {
     uint32_t n = 0;
     for (uint32_t i = 0; i < HOLDFAST_NODES_MAX; i++)
-        n += nodes->slots[i].id != 0;
+        if (nodes->slots[i].id != 0)
+            n++;
     return n;
 }
 

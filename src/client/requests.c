@@ -108,7 +108,8 @@ struct holdfast_result *request_run(struct holdfast *db, struct request request,
                                     struct buffer *target, struct buffer *body,
                                     const struct holdfast_call *call, enum response_kind kind)
 {
-    struct result *result = target->failed || (body != NULL && body->failed) ? NULL : result_new();
+    bool out_of_memory = target->failed || (body != NULL && body->failed);
+    struct result *result = out_of_memory ? NULL : result_new();
     if (result != NULL) {
         request.target = target->data;
         call_run(db, &request, call, result);
@@ -249,7 +250,9 @@ static int ascending(const void *a, const void *b)
 {
     const struct holdfast_bytes *x = a, *y = b;
     int order = memcmp(x->data, y->data, x->size < y->size ? x->size : y->size);
-    return order != 0 ? order : (x->size > y->size) - (x->size < y->size);
+    if (order != 0 || x->size == y->size)
+        return order;
+    return x->size < y->size ? -1 : 1;
 }
 
 static int descending(const void *a, const void *b)
@@ -328,7 +331,8 @@ struct holdfast_result *holdfast_revert(struct holdfast *db, const struct holdfa
      * is empty by mistake is then refused below, instead of selecting all keys. */
     bool is_key = r.key.data != NULL || r.key.size > 0;
     bool is_prefix = r.prefix.data != NULL || r.prefix.size > 0;
-    if (r.to == NULL || is_key + is_prefix + r.all != 1)
+    bool has_one_selection = r.all ? !is_key && !is_prefix : is_key != is_prefix;
+    if (r.to == NULL || !has_one_selection)
         return result_failure(
             HOLDFAST_BAD_ARGUMENT,
             "a revert needs one of a key, a prefix and `all`, and a revision or a time");
@@ -485,21 +489,33 @@ static void add_op(struct buffer *body, const struct holdfast_op *op, bool first
 static bool is_count(struct holdfast_bytes text)
 {
     const char *digits = text.data;
+    if (text.size > 0 && digits[0] == '0')
+        return false;
     for (size_t i = 0; i < text.size; i++)
-        if (digits[i] < (i == 0 ? '1' : '0') || digits[i] > '9')
+        if (digits[i] < '0' || digits[i] > '9')
             return false;
     return text.size < 10;
 }
 
-static bool op_is_valid(const struct holdfast_op *op, bool of_txn)
+static bool op_has_valid_key(const struct holdfast_op *op)
 {
-    bool any_prefix = op->type == HOLDFAST_OP_LIST && op->key.size == 0;
-    bool has_valid_key = op->type == HOLDFAST_OP_DELETE_ALL ? op->key.size == 0
-                                                            : any_prefix || key_is_valid(op->key);
-    return has_valid_key && (int)op->type >= HOLDFAST_OP_SET &&
-           op->type <= HOLDFAST_OP_DELETE_ALL && (op->value.size == 0 || op->value.data != NULL) &&
-           !(op->conditional && (has_prefix(op) || takes_extras(op) || of_txn)) &&
-           (op->type != HOLDFAST_OP_LIST || is_count(op->value));
+    if (op->type == HOLDFAST_OP_DELETE_ALL)
+        return op->key.size == 0;
+    bool lists_all_keys = op->type == HOLDFAST_OP_LIST && op->key.size == 0;
+    return lists_all_keys || key_is_valid(op->key);
+}
+
+static bool op_is_valid(const struct holdfast_op *op, bool in_txn)
+{
+    bool has_known_type = (int)op->type >= HOLDFAST_OP_SET && op->type <= HOLDFAST_OP_DELETE_ALL;
+    if (!has_known_type || !op_has_valid_key(op))
+        return false;
+    if (op->value.size > 0 && op->value.data == NULL)
+        return false;
+    bool allows_condition = !has_prefix(op) && !takes_extras(op) && !in_txn;
+    if (op->conditional && !allows_condition)
+        return false;
+    return op->type != HOLDFAST_OP_LIST || is_count(op->value);
 }
 
 /* Appends the operations to `body` as the elements of a JSON array, and sets *is_write if one of
@@ -547,9 +563,11 @@ static bool add_comparison(struct buffer *body, const struct holdfast_comparison
     static const char *const relations[] = { "eq", "ne", "lt", "lte", "gt", "gte" };
     enum holdfast_aspect aspect = comparison->aspect;
     bool any_prefix = comparison->is_prefix && comparison->key.size == 0;
-    if ((!any_prefix && !key_is_valid(comparison->key)) || (unsigned)aspect > HOLDFAST_HAS_COUNT ||
-        (unsigned)comparison->relation > HOLDFAST_GREATER_OR_EQUAL ||
-        (comparison->value.size > 0 && comparison->value.data == NULL))
+    bool has_valid_key = any_prefix || key_is_valid(comparison->key);
+    bool has_known_test = (unsigned)aspect <= HOLDFAST_HAS_COUNT &&
+                          (unsigned)comparison->relation <= HOLDFAST_GREATER_OR_EQUAL;
+    bool has_valid_value = comparison->value.size == 0 || comparison->value.data != NULL;
+    if (!has_valid_key || !has_known_test || !has_valid_value)
         return false;
     buffer_text(body, first ? "{\"" : ",{\"");
     if (aspect <= HOLDFAST_IS_ABSENT) {
@@ -662,14 +680,19 @@ struct holdfast_result *holdfast_document(struct holdfast *db, const char *path,
     return get_document(db, path, call, true, RESPONSE_DOCUMENT);
 }
 
+static bool is_write_method(const char *method)
+{
+    return strcmp(method, "POST") == 0 || strcmp(method, "PUT") == 0 ||
+           strcmp(method, "DELETE") == 0;
+}
+
 struct holdfast_result *holdfast_request(struct holdfast *db, const char *method, const char *path,
                                          struct holdfast_bytes json,
                                          const struct holdfast_call *call)
 {
     struct holdfast_call c = request_read_call(call);
     struct buffer target = { 0 };
-    if (!path_is_valid(path) || (strcmp(method, "POST") != 0 && strcmp(method, "PUT") != 0 &&
-                                 strcmp(method, "DELETE") != 0))
+    if (!path_is_valid(path) || !is_write_method(method))
         return result_failure(
             HOLDFAST_BAD_ARGUMENT,
             "the method must be POST, PUT or DELETE; the path must begin with / and be "

@@ -28,11 +28,13 @@ struct cJSON *response_parse(const struct buffer *body)
     return NULL;
 }
 
+/* cJSON stores numbers as doubles, which represent integers exactly only up to 2^53. */
+#define EXACT_INTEGER_MAX 9007199254740992.0
+
 static bool read_number(const cJSON *json, const char *name, uint64_t *out)
 {
     const cJSON *item = tree_get(json, name);
-    if (!cJSON_IsNumber(item) || !(item->valuedouble >= 0) ||
-        item->valuedouble > 9007199254740992.0)
+    if (!cJSON_IsNumber(item) || !(item->valuedouble >= 0) || item->valuedouble > EXACT_INTEGER_MAX)
         return false;
     *out = (uint64_t)item->valuedouble;
     return true;
@@ -247,18 +249,31 @@ static bool fill_delete(struct result *result, const cJSON *json)
     return read_number(json, "revision", &r->revision) && read_number(json, "deleted", &r->deleted);
 }
 
+/* Decodes each string of the JSON array `list`, which may be NULL, into the next element of `out`.
+ * Returns false if an item is not a valid string. */
+static bool decode_array(struct result *result, const cJSON *list, bool is_base64,
+                         struct holdfast_bytes *out)
+{
+    const cJSON *item;
+    cJSON_ArrayForEach(item, list)
+    {
+        if (!decode_bytes(result, item, is_base64, out) || out->data == NULL)
+            return false;
+        out++;
+    }
+    return true;
+}
+
 static bool read_prefixes(struct result *result, const cJSON *json)
 {
-    const cJSON *lists[] = { tree_get(json, "prefixes"), tree_get(json, "prefixes_b64") }, *item;
-    size_t n = (size_t)cJSON_GetArraySize(lists[0]) + (size_t)cJSON_GetArraySize(lists[1]);
+    const cJSON *texts = tree_get(json, "prefixes");
+    const cJSON *encoded = tree_get(json, "prefixes_b64");
+    size_t n_texts = (size_t)cJSON_GetArraySize(texts);
+    size_t n = n_texts + (size_t)cJSON_GetArraySize(encoded);
     struct holdfast_bytes *prefixes = result_alloc(result, n, sizeof(*prefixes));
-    if (prefixes == NULL)
+    if (prefixes == NULL || !decode_array(result, texts, false, prefixes) ||
+        !decode_array(result, encoded, true, prefixes + n_texts))
         return false;
-    n = 0;
-    for (int i = 0; i < 2; i++)
-        for (item = lists[i] != NULL ? lists[i]->child : NULL; item != NULL; item = item->next)
-            if (!decode_bytes(result, item, i == 1, &prefixes[n]) || prefixes[n++].data == NULL)
-                return false;
     result->public.prefixes = prefixes;
     result->public.n_prefixes = n;
     return true;
@@ -278,7 +293,8 @@ static bool fill_list(struct result *result, const cJSON *json)
     r->kvs = kvs;
     cJSON_ArrayForEach(item, list)
     {
-        if (!read_kv(result, item, &kvs[r->n_kvs++]))
+        struct holdfast_kv *kv = &kvs[r->n_kvs++];
+        if (!read_kv(result, item, kv))
             return false;
     }
     r->more = tree_is_true(json, "more");
@@ -327,9 +343,12 @@ static bool fill_revert(struct result *result, const cJSON *json)
         const char *action = tree_text(item, "action");
         if (action == NULL || !read_bytes(result, item, "key", &key->key))
             return false;
-        key->action = strcmp(action, "put") == 0      ? HOLDFAST_REVERT_PUT
-                      : strcmp(action, "delete") == 0 ? HOLDFAST_REVERT_DELETE
-                                                      : HOLDFAST_REVERT_SKIP;
+        if (strcmp(action, "put") == 0)
+            key->action = HOLDFAST_REVERT_PUT;
+        else if (strcmp(action, "delete") == 0)
+            key->action = HOLDFAST_REVERT_DELETE;
+        else
+            key->action = HOLDFAST_REVERT_SKIP;
     }
     reverted->keys = keys;
     reverted->time = read_text(result, json, "time");
@@ -369,7 +388,8 @@ static bool read_listed(struct result *result, const cJSON *json, struct holdfas
         return false;
     cJSON_ArrayForEach(item, tree_get(json, "kvs"))
     {
-        if (!read_kv(result, item, &kvs[result->public.n_kvs++]))
+        struct holdfast_kv *kv = &kvs[result->public.n_kvs++];
+        if (!read_kv(result, item, kv))
             return false;
         op->n_kvs++;
     }
@@ -403,8 +423,12 @@ static bool read_op(struct result *result, const cJSON *json, struct holdfast_op
         return false;
     read_number(json, "deleted", &op->deleted);
     op->created = tree_is_true(json, "created");
-    op->ok = op->type == HOLDFAST_OP_GET ? op->kv.value.data != NULL
-                                         : op->type != HOLDFAST_OP_DELETE || op->deleted > 0;
+    if (op->type == HOLDFAST_OP_GET)
+        op->ok = op->kv.value.data != NULL;
+    else if (op->type == HOLDFAST_OP_DELETE)
+        op->ok = op->deleted > 0;
+    else
+        op->ok = true;
     return true;
 }
 
@@ -416,7 +440,8 @@ static bool fill_batch(struct result *result, const cJSON *json)
     cJSON_ArrayForEach(item, list)
     {
         n_kvs += (size_t)cJSON_GetArraySize(tree_get(item, "kvs"));
-        n_kvs += tree_get(item, "claim_revision") != NULL;
+        if (tree_get(item, "claim_revision") != NULL)
+            n_kvs++;
     }
     struct holdfast_op_result *ops = alloc_for(result, list, sizeof(*ops));
     r->kvs = n_kvs > 0 ? result_alloc(result, n_kvs, sizeof(*r->kvs)) : NULL;
@@ -427,7 +452,8 @@ static bool fill_batch(struct result *result, const cJSON *json)
     r->ops = ops;
     cJSON_ArrayForEach(item, list)
     {
-        if (!read_op(result, item, &ops[r->n_ops++]))
+        struct holdfast_op_result *op = &ops[r->n_ops++];
+        if (!read_op(result, item, op))
             return false;
     }
     return true;

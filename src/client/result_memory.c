@@ -63,16 +63,18 @@ void result_save(struct result *result, struct result *before)
 /* Ranks how useful an error is to the user.  No response from a node ranks lowest.  Next comes the
  * refusal of a witness, a member that has no data and refuses all reads and writes.  Any other
  * error from a node ranks highest. */
-static int information(const struct holdfast_result *r)
+static int usefulness(const struct holdfast_result *r)
 {
-    return r->code[0] == '\0' ? 0 : strcmp(r->code, "witness") == 0 ? 1 : 2;
+    if (r->code[0] == '\0')
+        return 0;
+    return strcmp(r->code, "witness") == 0 ? 1 : 2;
 }
 
 void result_prefer_response(struct result *result, struct result *before)
 {
     struct holdfast_result *r = &result->public;
-    if (information(&before->public) > information(r) && r->error != HOLDFAST_OK &&
-        r->outcome == HOLDFAST_NOT_APPLIED && !result->failed) {
+    bool failed_harmlessly = r->error != HOLDFAST_OK && r->outcome == HOLDFAST_NOT_APPLIED;
+    if (failed_harmlessly && !result->failed && usefulness(&before->public) > usefulness(r)) {
         struct result newer = *result;
         before->public.attempts = r->attempts;
         *result = *before;

@@ -9,12 +9,25 @@
  * lately is first asked whether it is ready (GET /readyz). */
 #include "internal.h"
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/client.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+enum {
+    /* The pause between two passes over the nodes, and the timeout of a readiness check, double
+     * with each failed pass, but only this often. */
+    DOUBLINGS_MAX = 5,
+    /* An attempt, or its connect, is limited to a share of the remaining time only if that share
+     * exceeds these values.  A healthy node might not make it in less. */
+    ATTEMPT_SHARE_MIN_MS = 300,
+    CONNECT_SHARE_MIN_MS = 200,
+    /* A call does not refresh the list of members unless it has more than this time left. */
+    LEARN_NEEDS_MS = 40,
+};
 
 /* The state of one library call across all its attempts. */
 struct call {
@@ -139,8 +152,8 @@ static enum verdict handle_failure(struct call *call, const char *node,
                  exchange->timed_out ? "%s did not answer in time: %s"
                                      : "the connection to %s broke before it answered: %s",
                  node, exchange->error);
-    bool stays = is_write || (call->request->is_stream && exchange->sink_begun);
-    return stays || result->failed ? CALL_DONE : CALL_TRY_NEXT;
+    bool must_not_repeat = is_write || (call->request->is_stream && exchange->sink_begun);
+    return must_not_repeat || result->failed ? CALL_DONE : CALL_TRY_NEXT;
 }
 
 static enum verdict handle_invalid_response(struct call *call, const char *node, int status)
@@ -201,16 +214,18 @@ static enum verdict handle_response(struct call *call, const char *node, struct 
         else
             result_error(result, HOLDFAST_NO_LEADER, "%s redirects to %s, which gave no answer",
                          node, exchange->location);
-        if (call->next[0] != '\0' && call->redirects++ >= REDIRECTS_MAX)
+        if (call->next[0] != '\0')
+            call->redirects++;
+        if (call->redirects > REDIRECTS_MAX)
             call->next[0] = '\0';
         return CALL_TRY_NEXT;
     }
     cJSON *json = response_parse(&result->body);
     enum verdict verdict = CALL_DONE;
-    bool any = call->request->is_document || call->request->sink != NULL;
+    bool accepts_any_body = call->request->is_document || call->request->sink != NULL;
     if (exchange->status < 200 || exchange->status > 299) {
         verdict = handle_error_response(call, node, json, exchange);
-    } else if (json == NULL && !any) {
+    } else if (json == NULL && !accepts_any_body) {
         verdict = handle_invalid_response(call, node, exchange->status);
     } else {
         result_error(result, HOLDFAST_OK, "%s", "");
@@ -278,12 +293,12 @@ static uint32_t time_to_connect(const char *node, uint32_t ms, uint32_t remainin
 static void ask_ready(struct call *call, const char *node, uint64_t now, struct exchange *out)
 {
     static const struct request ready = { .method = "GET", .target = "/readyz" };
-    uint32_t remaining = (uint32_t)(call->deadline_ms - now), timeout = remaining / 10;
-    timeout = timeout < CHECK_MIN_MS   ? CHECK_MIN_MS
-              : timeout > CHECK_MAX_MS ? CHECK_MAX_MS
-                                       : timeout;
+    uint32_t remaining = (uint32_t)(call->deadline_ms - now);
+    /* The check should cost only a small part of the call's time, and never more than half. */
+    uint64_t tenth = remaining / 10;
+    uint32_t timeout = (uint32_t)min_u64(max_u64(tenth, CHECK_MIN_MS), CHECK_MAX_MS);
     /* Double the timeout in each round, because all nodes may be slow or far away. */
-    timeout <<= call->rounds < 5 ? call->rounds : 5;
+    timeout <<= min_u64(call->rounds, DOUBLINGS_MAX);
     timeout = time_to_connect(node, timeout, remaining);
     if (timeout > remaining / 2)
         timeout = remaining / 2 + 1;
@@ -298,11 +313,11 @@ static bool check_node(struct call *call, const char *node, uint64_t now)
     struct exchange exchange;
     ask_ready(call, node, now, &exchange);
     learn_from(call, node, &exchange, true);
-    bool fit = exchange.end == EXCHANGE_COMPLETED &&
-               (exchange.status != 503 || accepts_unready_node(call, now));
-    if (!fit)
+    bool usable = exchange.end == EXCHANGE_COMPLETED &&
+                  (exchange.status != 503 || accepts_unready_node(call, now));
+    if (!usable)
         report_unready(call, node, &exchange);
-    return fit;
+    return usable;
 }
 
 static enum verdict try_node(struct call *call, const char *node, uint64_t now)
@@ -314,13 +329,16 @@ static enum verdict try_node(struct call *call, const char *node, uint64_t now)
     bool alone = has_single_node(call);
     struct request request = *call->request;
     request.key = call->key.key[0] != '\0' ? &call->key : NULL;
-    bool waits = strncmp(request.target, "/locks/", 7) == 0;
+    bool waits_for_lock = strncmp(request.target, "/locks/", strlen("/locks/")) == 0;
+    bool can_move_on = !request.is_write || (request.key != NULL && !waits_for_lock);
     /* One unresponsive node must not use up the whole timeout.  So if there are other nodes, a
      * request that can be retried gets half of the remaining time, and connecting gets a
      * quarter. */
-    if (!alone && (!request.is_write || (request.key != NULL && !waits)) && remaining / 2 > 300)
+    if (!alone && can_move_on && remaining / 2 > ATTEMPT_SHARE_MIN_MS)
         timeout = remaining / 2;
-    uint32_t connect_ms = !alone && remaining / 4 > 200 ? remaining / 4 : remaining;
+    uint32_t connect_ms = remaining;
+    if (!alone && remaining / 4 > CONNECT_SHARE_MIN_MS)
+        connect_ms = remaining / 4;
     connect_ms = time_to_connect(node, connect_ms, remaining);
     exchange_run(db, call->connection, &request, node, timeout, connect_ms, &exchange);
     result_save(call->result, &before);
@@ -354,7 +372,8 @@ static uint32_t random_below(uint32_t n)
  * reach the deadline. */
 static bool back_off(struct call *call)
 {
-    uint32_t max_ms = call->rounds < 5 ? (uint32_t)BACKOFF_MIN_MS << call->rounds : BACKOFF_MAX_MS;
+    uint32_t max_ms =
+        call->rounds < DOUBLINGS_MAX ? (uint32_t)BACKOFF_MIN_MS << call->rounds : BACKOFF_MAX_MS;
     uint32_t pause_ms = max_ms / 2 + random_below(max_ms / 2 + 1);
     if (pause_ms < call->wait_ms)
         pause_ms = call->wait_ms;
@@ -376,12 +395,13 @@ static bool back_off(struct call *call)
 
 /* Writes the URL of the node to ask next to `node`.  If all nodes have been asked, it first pauses
  * and starts over.  Returns false if the call must give up. */
-static bool choose(struct call *call, char node[HOLDFAST_URL_MAX])
+static bool choose_node(struct call *call, char node[HOLDFAST_URL_MAX])
 {
     struct holdfast *db = call->db;
     if (call->only != NULL) {
         snprintf(node, HOLDFAST_URL_MAX, "%s", call->only);
-        return call->result->public.attempts == (call->dropped_key ? 1 : 0);
+        unsigned free_attempts = call->dropped_key ? 1 : 0;
+        return call->result->public.attempts == free_attempts;
     }
     if (call->next[0] != '\0') {
         memcpy(node, call->next, HOLDFAST_URL_MAX);
@@ -433,7 +453,7 @@ static bool is_ready(struct call *call, const char *node, uint64_t now)
 /* Returns true if there is time for another attempt.  A write is not retried just before the
  * deadline: the retry would probably time out, and turn the certain outcome "not applied" into
  * "unknown". */
-static bool in_time(const struct call *call, uint64_t now)
+static bool has_time_for_attempt(const struct call *call, uint64_t now)
 {
     bool again = call->result->public.attempts > 0 && call->request->is_write;
     return now + (again ? WRITE_AGAIN_MIN_MS : 0) < call->deadline_ms;
@@ -446,17 +466,17 @@ static bool is_inherited(const struct call *call)
     return fork_is_inherited(call->connection->generation);
 }
 
-static void run(struct call *call)
+static void try_until_done(struct call *call)
 {
     char node[HOLDFAST_URL_MAX];
-    while (!request_is_cancelled(call->request) && choose(call, node) && !is_inherited(call)) {
+    while (!request_is_cancelled(call->request) && choose_node(call, node) && !is_inherited(call)) {
         uint64_t now = monotonic_ms();
-        if (!in_time(call, now))
+        if (!has_time_for_attempt(call, now))
             break;
         round_add(&call->round, node);
         bool ready = is_ready(call, node, now);
         now = monotonic_ms();
-        if (ready && in_time(call, now) && try_node(call, node, now) == CALL_DONE)
+        if (ready && has_time_for_attempt(call, now) && try_node(call, node, now) == CALL_DONE)
             return;
         if (call->result->failed || is_inherited(call))
             return;
@@ -499,10 +519,11 @@ static uint64_t refresh_members(struct holdfast *db, struct connection *connecti
     if (due)
         db->learn_at_ms = now + LEARN_EVERY_MS;
     pthread_mutex_unlock(&db->lock);
-    struct result *result = due && deadline_ms > now + 40 ? result_new() : NULL;
+    struct result *result = due && deadline_ms > now + LEARN_NEEDS_MS ? result_new() : NULL;
     if (result == NULL)
         return 0;
-    uint64_t most_ms = (deadline_ms - now) / 4 < LEARN_MS ? (deadline_ms - now) / 4 : LEARN_MS;
+    uint64_t quarter_ms = (deadline_ms - now) / 4;
+    uint64_t most_ms = min_u64(quarter_ms, LEARN_MS);
     struct call call = { .db = db,
                          .request = &request,
                          .result = result,
@@ -520,14 +541,20 @@ static uint64_t refresh_members(struct holdfast *db, struct connection *connecti
     return call.deadline_ms - (now + most_ms);
 }
 
+/* Starts the call's clock.  Nodes that are not ready are avoided except in its last quarter. */
+static void set_deadline(struct call *call, uint32_t timeout_ms)
+{
+    call->deadline_ms = monotonic_ms() + timeout_ms;
+    call->last_resort_ms = call->deadline_ms - timeout_ms / 4;
+}
+
 static bool call_init(struct call *call, const struct holdfast_call *asked,
                       char only[HOLDFAST_URL_MAX])
 {
     struct holdfast *db = call->db;
     char why[HOLDFAST_MESSAGE_MAX];
     uint32_t timeout_ms = asked->timeout_ms == 0 ? db->timeout_ms : asked->timeout_ms;
-    call->deadline_ms = monotonic_ms() + timeout_ms;
-    call->last_resort_ms = call->deadline_ms - timeout_ms / 4;
+    set_deadline(call, timeout_ms);
     if (asked->node != NULL) {
         if (!url_parse(asked->node, strlen(asked->node), "", only, why) ||
             !nodes_may_send(&db->nodes, only, why)) {
@@ -560,10 +587,9 @@ static void withdraw(struct call *call)
                          .request = &request,
                          .result = call->result,
                          .connection = call->connection,
-                         .key = call->key,
-                         .deadline_ms = monotonic_ms() + call->db->timeout_ms };
-    last.last_resort_ms = last.deadline_ms - call->db->timeout_ms / 4;
-    run(&last);
+                         .key = call->key };
+    set_deadline(&last, call->db->timeout_ms);
+    try_until_done(&last);
     wipe_secret(last.key.token, sizeof(last.key.token));
 }
 
@@ -576,7 +602,7 @@ void call_run(struct holdfast *db, const struct request *request, const struct h
         return;
     if (call.only == NULL)
         exclude_lookup(&call, refresh_members(db, call.connection, call.deadline_ms));
-    run(&call);
+    try_until_done(&call);
     if (call.key.outcome_unknown && result->public.error != HOLDFAST_OK && !is_inherited(&call) &&
         request_is_cancelled(request))
         withdraw(&call);

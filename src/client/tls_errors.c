@@ -99,7 +99,7 @@ static bool explain_certificate(const struct holdfast *db, const char *node, str
     }
     if (strstr(reason, "purpose") != NULL)
         return set_error(
-            out, "issue the node one that lists its hosts: holdfast cert issue NAME HOST...",
+            out, "issue a node certificate that lists its hosts: holdfast cert issue NAME HOST...",
             "the certificate of %s is a client's", node);
     if (strstr(reason, "issuer") == NULL && strstr(reason, "self-signed") == NULL &&
         strstr(reason, "self signed") == NULL && strstr(reason, "signature") == NULL)
@@ -149,9 +149,10 @@ void tls_explain_required(const char *node, struct exchange *out)
 
 static bool explain_plain(const char *node, CURLcode code, struct exchange *out)
 {
-    bool odd = code == CURLE_GOT_NOTHING || code == CURLE_RECV_ERROR || code == CURLE_SEND_ERROR ||
-               code == CURLE_UNSUPPORTED_PROTOCOL || code == CURLE_WEIRD_SERVER_REPLY;
-    if (!odd || !speaks_tls(node))
+    bool may_be_tls = code == CURLE_GOT_NOTHING || code == CURLE_RECV_ERROR ||
+                      code == CURLE_SEND_ERROR || code == CURLE_UNSUPPORTED_PROTOCOL ||
+                      code == CURLE_WEIRD_SERVER_REPLY;
+    if (!may_be_tls || !speaks_tls(node))
         return false;
     tls_explain_required(node, out);
     return true;

@@ -13,7 +13,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { PAUSE_MS = 20, HEARTBEAT_MS = 15 * 1000, HEARTBEAT_MAX_MS = SILENCE_MAX_S * 1000 / 2 };
+enum {
+    PAUSE_MS = 20,
+    HEARTBEAT_MS = 15 * 1000,
+    /* Heartbeats must come well within the silence after which a connection counts as dead. */
+    HEARTBEAT_MAX_MS = SILENCE_MAX_S * 1000 / 2,
+};
 
 struct watching {
     const struct holdfast_watch *watch;
@@ -36,8 +41,8 @@ struct watching {
     /* The events collected so far of a revision that spans several lines, or NULL. */
     cJSON *events;
     /* The error that the node sent as the last line of the response, or NULL. */
-    struct result *end;
-    bool is_transient; /* True if the node marked the error in `end` as retryable. */
+    struct result *end_error;
+    bool is_transient; /* True if the node marked the error in `end_error` as retryable. */
 };
 
 /* ---- lines */
@@ -95,8 +100,9 @@ static bool on_line(struct watching *w)
     const cJSON *revision = tree_get(json, "revision");
     w->received = true;
     if (tree_get(json, "error") != NULL) {
-        w->end = result_new();
-        w->malformed = w->end == NULL || !response_read_error(w->end, json, &w->is_transient);
+        w->end_error = result_new();
+        w->malformed =
+            w->end_error == NULL || !response_read_error(w->end_error, json, &w->is_transient);
     } else if (!cJSON_IsNumber(revision)) {
         w->malformed = true;
     } else if (tree_is_true(json, "more")) {
@@ -119,14 +125,19 @@ static bool on_data(void *arg, const void *data, size_t size)
 {
     struct watching *w = arg;
     const char *at = data, *end = at + size;
-    for (unsigned generation = fork_generation(); at < end && !fork_is_inherited(generation);) {
-        const char *feed = memchr(at, '\n', (size_t)(end - at));
-        buffer_add(&w->line, at, (size_t)((feed != NULL ? feed : end) - at));
+    unsigned generation = fork_generation();
+    while (at < end && !fork_is_inherited(generation)) {
+        const char *newline = memchr(at, '\n', (size_t)(end - at));
+        const char *piece_end = newline != NULL ? newline : end;
+        buffer_add(&w->line, at, (size_t)(piece_end - at));
         if (w->line.failed)
             w->failed = true;
-        if (w->failed || (feed != NULL && w->line.size > 0 && !on_line(w)))
+        if (w->failed)
             return false;
-        at = feed != NULL ? feed + 1 : end;
+        bool has_line = newline != NULL && w->line.size > 0;
+        if (has_line && !on_line(w))
+            return false;
+        at = newline != NULL ? newline + 1 : end;
     }
     return true;
 }
@@ -178,7 +189,7 @@ static struct result *run_once(struct watching *w, struct holdfast *db,
     }
     /* The node ended the watch with a transient error.  Mark the node as failed, so that the next
      * request goes to another. */
-    if (result != NULL && w->end != NULL && w->is_transient) {
+    if (result != NULL && w->end_error != NULL && w->is_transient) {
         pthread_mutex_lock(&db->lock);
         nodes_on_failure(&db->nodes, result->public.node, monotonic_ms());
         pthread_mutex_unlock(&db->lock);
@@ -199,8 +210,8 @@ static bool is_transient(enum holdfast_error error)
  * Otherwise *result is what holdfast_watch returns. */
 static bool should_reconnect(struct watching *w, struct result **result)
 {
-    struct result *end = w->end;
-    w->end = NULL;
+    struct result *end = w->end_error;
+    w->end_error = NULL;
     if (w->failed)
         return false;
     if (w->stopped) {

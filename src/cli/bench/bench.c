@@ -84,6 +84,29 @@ static bool on_progress(void *arg, const struct bench_result *result)
 
 /* ---- the phases */
 
+/* Sends a batch of sets or deletes, and repeats it while its outcome is unknown.  Setting or
+ * deleting the same keys twice does no harm.  The caller frees the result. */
+static struct holdfast_result *send_until_known(struct bench *bench, struct session *session,
+                                                const uint32_t *numbers, size_t n,
+                                                enum holdfast_op_type type)
+{
+    for (int tries = 1;; tries++) {
+        struct holdfast_result *result = bench_send_batch(session->db, bench, numbers, n, type);
+        if (result->outcome != HOLDFAST_UNKNOWN || tries == KEYS_TRIES)
+            return result;
+        holdfast_result_free(result);
+    }
+}
+
+static uint64_t count_deleted(const struct holdfast_result *result)
+{
+    uint64_t deleted = 0;
+    for (size_t i = 0; i < result->n_ops; i++)
+        if (result->ops[i].ok)
+            deleted++;
+    return deleted;
+}
+
 /* With HOLDFAST_OP_SET, creates all keys.  With HOLDFAST_OP_DELETE, deletes the keys that the run
  * has written.  Returns the exit status. */
 static int change_keys(struct bench *bench, struct session *session, struct progress *progress,
@@ -99,26 +122,21 @@ static int change_keys(struct bench *bench, struct session *session, struct prog
         for (; next < bench->plan.keys && n < max; next++)
             if (creates || atomic_load(&bench->written[next]))
                 numbers[n++] = next;
-        struct holdfast_result *result = NULL;
-        /* Repeat a batch whose outcome is unknown.  Setting or deleting the same keys twice does no
-         * harm. */
-        for (int tries = 0; n > 0 && tries < KEYS_TRIES; tries++) {
-            holdfast_result_free(result);
-            result = bench_send_batch(session->db, bench, numbers, n, type);
-            if (result->outcome != HOLDFAST_UNKNOWN)
-                break;
-        }
-        if (result != NULL && result->error != HOLDFAST_OK) {
-            status = (int)client_status_of(result);
-            fprintf(stderr, "holdfast: %s\n", result->message);
-        }
-        for (size_t i = 0; result != NULL && i < result->n_ops; i++)
-            bench->deleted += !creates && result->ops[i].ok;
-        if (creates && result != NULL)
-            bench->preload_revision = result->revision;
-        holdfast_result_free(result);
         done += n;
-        bench->keys_created = creates ? done : bench->keys_created;
+        if (n > 0) {
+            struct holdfast_result *result = send_until_known(bench, session, numbers, n, type);
+            if (result->error != HOLDFAST_OK) {
+                status = (int)client_status_of(result);
+                fprintf(stderr, "holdfast: %s\n", result->message);
+            }
+            if (creates) {
+                bench->preload_revision = result->revision;
+                bench->keys_created = done;
+            } else {
+                bench->deleted += count_deleted(result);
+            }
+            holdfast_result_free(result);
+        }
         if (progress_is_due(progress))
             fprintf(stderr, "\r%s keys: %" PRIu64 "\033[K", creates ? "making" : "deleting", done);
     }
@@ -160,16 +178,17 @@ static int run(struct bench *bench, struct session *session)
         text_quote(stderr, slice_of(bench->prefix.data, bench->prefix.size), HOLDFAST_KEY_MAX);
         fputs(bench->plan.keep ? ", and keeps them\n" : ", and deletes them at the end\n", stderr);
     }
-    int status = measure(bench, session, &progress, &result), left = COMMAND_OK;
+    int status = measure(bench, session, &progress, &result);
+    int cleanup_status = COMMAND_OK;
     bool measured = result.elapsed_us > 0;
     if (measured && !flags->json)
         bench_print_text(bench, &result);
     fflush(stdout);
     if (!bench->plan.keep)
-        left = change_keys(bench, session, &progress, HOLDFAST_OP_DELETE);
+        cleanup_status = change_keys(bench, session, &progress, HOLDFAST_OP_DELETE);
     if (progress.show)
         fputs("\r\033[K", stderr);
-    if (left != COMMAND_OK)
+    if (cleanup_status != COMMAND_OK)
         bench_print_leftover_keys(stderr, bench);
     if (measured && flags->json)
         bench_print_json(bench, &result);
@@ -178,7 +197,7 @@ static int run(struct bench *bench, struct session *session)
                COUNTED(bench->deleted, "key"));
     for (size_t i = 0; i < result.n_failures; i++)
         holdfast_result_free(result.failures[i].first);
-    return left != COMMAND_OK ? left : status;
+    return cleanup_status != COMMAND_OK ? cleanup_status : status;
 }
 
 /* ---- preparation */

@@ -7,6 +7,7 @@
 #include "../session.h"
 #include "bench.h"
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
 #include <holdfast/client.h>
 #include <holdfast/clock.h>
@@ -41,7 +42,10 @@ enum {
  * which can compute any position of its sequence directly, so the threads share no state. */
 static uint64_t random_at(const struct bench_plan *plan, uint64_t request, uint64_t i)
 {
-    uint64_t x = plan->seed + (request * (BATCH_OPS_ORDINARY + 1) + i + 1) * 0x9e3779b97f4a7c15u;
+    /* Each request owns one position for each possible operation, and one for bench_is_read. */
+    const uint64_t positions_per_request = BATCH_OPS_ORDINARY + 1;
+    uint64_t position = request * positions_per_request + i + 1;
+    uint64_t x = plan->seed + position * 0x9e3779b97f4a7c15u;
     x = (x ^ x >> 30) * 0xbf58476d1ce4e5b9u;
     x = (x ^ x >> 27) * 0x94d049bb133111ebu;
     return x ^ x >> 31;
@@ -74,10 +78,10 @@ uint64_t bench_due_before(const struct bench_plan *plan, uint64_t us)
 
 uint64_t bench_batch_max(const struct bench *bench)
 {
-    uint64_t one = JSON_OF_BATCH + JSON_OF_BYTE * bench->prefix.size + BENCH_KEY_DIGITS +
-                   bench->plan.value_size;
-    uint64_t max = (REQUEST_SIZE_DEFAULT - JSON_OF_BATCH) / one;
-    return max == 0 ? 1 : max < BATCH_OPS_ORDINARY ? max : BATCH_OPS_ORDINARY;
+    uint64_t key_bytes = JSON_OF_BYTE * bench->prefix.size + BENCH_KEY_DIGITS;
+    uint64_t operation_bytes = JSON_OF_BATCH + key_bytes + bench->plan.value_size;
+    uint64_t fitting = (REQUEST_SIZE_DEFAULT - JSON_OF_BATCH) / operation_bytes;
+    return max_u64(1, min_u64(fitting, BATCH_OPS_ORDINARY));
 }
 
 /* Builds the key with this number in `out`, which has room for the prefix, the digits and a NUL.
@@ -159,7 +163,8 @@ static struct holdfast_result *count_failure(struct bench_result *counts,
     while (i < counts->n_failures && (counts->failures[i].first->outcome != result->outcome ||
                                       counts->failures[i].first->error != result->error))
         i++;
-    i -= i == BENCH_FAILURES_MAX;
+    if (i == BENCH_FAILURES_MAX) /* No room for another group, so count it in the last one. */
+        i--;
     counts->failures[i].requests++;
     if (i < counts->n_failures)
         return result;
@@ -178,7 +183,8 @@ static void count(struct load *load, uint64_t request, uint64_t took_us,
     counts->retries += result->attempts > 1 ? result->attempts - 1 : 0;
     if (result->error == HOLDFAST_OK) {
         histogram_add(read ? &counts->reads : &counts->writes, took_us);
-        counts->sets += plan->kind == BENCH_BATCH ? plan->batch : !read;
+        if (!read)
+            counts->sets += plan->kind == BENCH_BATCH ? plan->batch : 1;
     } else {
         result = count_failure(counts, result);
     }
@@ -236,7 +242,8 @@ static bool warm_up(struct client *client)
         call.min_revision = load->bench->preload_revision;
     holdfast_result_free(holdfast_get(client->db, load->bench->prefix, &call));
     pthread_mutex_lock(&load->mutex);
-    if (++load->ready == load->bench->plan.clients && load->end_us == UINT64_MAX) {
+    load->ready++;
+    if (load->ready == load->bench->plan.clients && load->end_us == UINT64_MAX) {
         load->start_us = clock_monotonic_us();
         if (load->bench->plan.seconds != 0)
             load->end_us = load->start_us + load->bench->plan.seconds * 1000000;
@@ -296,7 +303,8 @@ static uint64_t start_clients(struct load *load, struct client *clients, struct 
     while (n < load->bench->plan.clients && code == 0 && open_handle(&clients[n], session, n)) {
         clients[n].load = load;
         code = pthread_create(&clients[n].thread, NULL, run, &clients[n]);
-        n += code == 0;
+        if (code == 0)
+            n++;
     }
     if (code != 0)
         usage_error("no more than %s can be started: %s; use fewer --clients", COUNTED(n, "thread"),

@@ -38,17 +38,20 @@ static uint64_t mean_of(const struct histogram *histogram)
 size_t bench_buckets(const struct histogram *histogram, struct bench_bucket out[BENCH_BUCKETS_MAX])
 {
     static const unsigned steps[] = { 10, 15, 20, 30, 50, 70 };
+    enum { STEPS = sizeof steps / sizeof steps[0] };
     uint64_t below = 0, decade = 1;
     size_t n = 0;
     for (unsigned i = 0; below < histogram->count; i++) {
-        uint64_t bound = decade < UINT64_MAX / 100 ? steps[i % 6] * decade : UINT64_MAX;
+        uint64_t bound = decade < UINT64_MAX / 100 ? steps[i % STEPS] * decade : UINT64_MAX;
         uint64_t up_to = histogram_count_up_to(histogram, bound);
-        decade *= i % 6 == 5 ? 10 : 1;
+        if (i % STEPS == STEPS - 1)
+            decade *= 10;
         if (up_to == 0)
             continue;
         if (n == BENCH_BUCKETS_MAX) {
             out[1].requests += out[0].requests;
-            memmove(out, out + 1, --n * sizeof *out);
+            n--;
+            memmove(out, out + 1, n * sizeof *out);
         }
         out[n++] = (struct bench_bucket){ bound, up_to - below };
         below = up_to;
@@ -117,6 +120,12 @@ static void add_latencies(struct table *table, const char *name, const struct hi
         table_add(table, row);
 }
 
+/* Returns the number of binary digits of `n`, which serves as its logarithm. */
+static int bit_length(uint64_t n)
+{
+    return n == 0 ? 0 : 64 - __builtin_clzll(n);
+}
+
 /* Prints the histogram of latencies.  The bars have a logarithmic length, so that a few slow
  * requests remain visible. */
 static void print_buckets(const struct histogram *all)
@@ -125,16 +134,16 @@ static void print_buckets(const struct histogram *all)
     struct table table = { .columns = 4 };
     struct bench_bucket buckets[BENCH_BUCKETS_MAX];
     size_t n = bench_buckets(all, buckets);
-    int longest = 64 - __builtin_clzll(all->count), full = sizeof bars - 1;
+    const int full_width = sizeof bars - 1;
     table_add(&table, (const char *[]){ "UP TO", "REQUESTS", "%", "HISTOGRAM (LOGARITHMIC)" });
     for (size_t i = 0; i < n; i++) {
         char count[24], percent[24];
         uint64_t requests = buckets[i].requests;
-        int length = requests == 0 ? 0 : 64 - __builtin_clzll(requests);
+        int width = bit_length(requests) * full_width / bit_length(all->count);
         snprintf(count, sizeof count, "%" PRIu64, requests);
         snprintf(percent, sizeof percent, "%.2f", (double)requests * 100 / (double)all->count);
         table_add(&table, (const char *[]){ DURATION_TEXT(buckets[i].up_to_us), count, percent,
-                                            bars + full - length * full / longest });
+                                            bars + full_width - width });
     }
     putchar('\n');
     table_print(&table);

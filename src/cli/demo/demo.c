@@ -59,7 +59,8 @@ static void print_client_lines(const struct demo *demo)
 static void print_lines_to_try(const struct demo *demo, unsigned leader)
 {
     const struct demo_node *last = &demo->nodes[demo->n_nodes - 1];
-    const char *first = demo->nodes[0].url, *other = (last - last->witness)->url;
+    const struct demo_node *last_with_data = last->witness ? last - 1 : last;
+    const char *first = demo->nodes[0].url, *other = last_with_data->url;
     printf("\nThe cluster is running; %s leads.  Any node%s accepts any request:\n\n",
            demo->nodes[leader].name, last->witness ? " with data" : "");
     for (unsigned i = 0; i < demo->n_nodes; i++)

@@ -109,8 +109,10 @@ bool demo_add_network(struct demo *demo)
 static bool load_saved_ports(struct demo *demo, FILE *file, const char *path)
 {
     unsigned n = 0, http, raft;
-    while (fscanf(file, "%u %u", &http, &raft) == 2 && http < 65536 && raft < 65536 &&
-           ++n <= demo->n_nodes) {
+    while (fscanf(file, "%u %u", &http, &raft) == 2 && http <= UINT16_MAX && raft <= UINT16_MAX) {
+        n++;
+        if (n > demo->n_nodes)
+            break;
         demo->nodes[n - 1].http_port = (uint16_t)http;
         demo->nodes[n - 1].raft_port = (uint16_t)raft;
     }
@@ -375,8 +377,9 @@ void demo_close(struct demo *demo, bool ok)
     stop_all(demo);
     demo_network_free(demo->network);
     holdfast_close(demo->db);
-    while (demo->n_held > 0)
-        close(demo->held[--demo->n_held]);
+    for (unsigned i = 0; i < demo->n_held; i++)
+        close(demo->held[i]);
+    demo->n_held = 0;
     if (demo->dir[0] == '\0')
         return;
     if (!demo->dir_is_ours || !ok)

@@ -65,7 +65,7 @@ static void relay_free(struct relay *relay)
 
 static struct bufferevent *other_end(const struct relay *relay, const struct bufferevent *end)
 {
-    return relay->ends[end == relay->ends[0]];
+    return end == relay->ends[0] ? relay->ends[1] : relay->ends[0];
 }
 
 static bool contains(struct evbuffer *input, const char *text)
@@ -85,7 +85,8 @@ static const struct demo_node *find_caller(const struct relay *relay, struct evb
         if (contains(input, header))
             return &demo->nodes[i];
     }
-    return contains(input, "\r\n\r\n") || evbuffer_get_length(input) > HEAD_MAX ? relay->to : NULL;
+    bool headers_ended = contains(input, "\r\n\r\n") || evbuffer_get_length(input) > HEAD_MAX;
+    return headers_ended ? relay->to : NULL;
 }
 
 static void on_read(struct bufferevent *end, void *arg)
@@ -93,7 +94,9 @@ static void on_read(struct bufferevent *end, void *arg)
     struct relay *relay = arg;
     struct evbuffer *input = bufferevent_get_input(end);
     struct evbuffer *output = bufferevent_get_output(other_end(relay, end));
-    if (relay->from == NULL && (relay->from = find_caller(relay, input)) == NULL)
+    if (relay->from == NULL)
+        relay->from = find_caller(relay, input);
+    if (relay->from == NULL)
         return;
     bool is_cut = relay->from->cut[relay->to - relay->network->demo->nodes];
     if (is_cut || evbuffer_add_buffer(output, input) != 0)
@@ -160,8 +163,8 @@ static void on_accept(struct evconnlistener *listener, int fd, struct sockaddr *
     relay->ends[0] = open_end(relay, fd);
     relay->ends[1] =
         open_end(relay, socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
-    if (++relay->network->n_relays > RELAYS_MAX || relay->ends[0] == NULL ||
-        relay->ends[1] == NULL ||
+    relay->network->n_relays++;
+    if (relay->network->n_relays > RELAYS_MAX || relay->ends[0] == NULL || relay->ends[1] == NULL ||
         bufferevent_socket_connect(relay->ends[1], (void *)&to, sizeof to) != 0)
         relay_free(relay);
 }

@@ -46,6 +46,13 @@ static void reply_text(struct http_request *request, const struct playground *pl
 
 /* ---- the processes */
 
+static const char *state_of(const struct demo_node *node)
+{
+    if (node->pid == 0)
+        return "stopped";
+    return node->paused ? "paused" : "running";
+}
+
 static void list_nodes(const struct playground *playground, struct http_request *request)
 {
     const struct demo *demo = playground->demo;
@@ -57,7 +64,7 @@ static void list_nodes(const struct playground *playground, struct http_request 
         json_open(&out, NULL, '{');
         json_text(&out, "name", node->name);
         json_text(&out, "url", node->url);
-        json_text(&out, "state", node->pid == 0 ? "stopped" : node->paused ? "paused" : "running");
+        json_text(&out, "state", state_of(node));
         json_bool(&out, "witness", node->witness);
         json_open(&out, "cut", '[');
         for (unsigned j = 0; j < demo->n_nodes; j++)
@@ -94,7 +101,7 @@ static bool act(struct demo *demo, unsigned i, const char *action, const char *p
     if (strcmp(action, "kill") == 0)
         demo_kill_node(demo, i);
     else if (strcmp(action, "pause") == 0 || strcmp(action, "resume") == 0)
-        demo_pause_node(demo, i, action[0] == 'p');
+        demo_pause_node(demo, i, strcmp(action, "pause") == 0);
     else if (strcmp(action, "cut") == 0 || strcmp(action, "connect") == 0)
         return set_links(demo, i, peer, strcmp(action, "cut") == 0);
     else
@@ -187,7 +194,9 @@ static size_t error_body(void *arg, int status, const char *code, const char *me
 {
     (void)arg, (void)status, (void)code;
     int n = snprintf(out, size, "%s\n", message);
-    return n < 0 ? 0 : (size_t)n < size ? (size_t)n : size - 1;
+    if (n < 0)
+        return 0;
+    return (size_t)n < size ? (size_t)n : size - 1;
 }
 
 /* ---- setup and teardown */
@@ -209,8 +218,9 @@ struct playground *playground_new(struct event_base *base, struct demo *demo)
     char address[32], message[HTTP_MESSAGE_MAX];
     enum err err = ERR_IO;
     playground->demo = demo;
-    for (int port = PORT; err != OK && port >= 0; port -= PORT) {
-        snprintf(address, sizeof address, "localhost:%d", port);
+    static const int ports[] = { PORT, 0 }; /* With port 0, the kernel chooses a free one. */
+    for (size_t i = 0; err != OK && i < sizeof ports / sizeof ports[0]; i++) {
+        snprintf(address, sizeof address, "localhost:%d", ports[i]);
         config.address = address;
         err = http_server_new(base, &config, on_request, error_body, playground,
                               &playground->server, message);

@@ -23,8 +23,9 @@
 #include <string.h>
 #include <unistd.h>
 
-static const char OVERTAKEN[] = "the export is incomplete: run it again; if this recurs, write it "
-                                "to a file, or export from a backup with --backup";
+static const char COMPACTED_MEANWHILE_HINT[] =
+    "the export is incomplete: run it again; if this recurs, write it "
+    "to a file, or export from a backup with --backup";
 
 /* Updates the progress line after a page of keys.  Returns false if writing to standard output has
  * failed. */
@@ -64,7 +65,7 @@ static int export_cluster(struct session *session, struct holdfast_bytes prefix,
         if (page->error != HOLDFAST_OK) {
             progress_line_clear();
             return page->error == HOLDFAST_COMPACTED && !is_first
-                       ? client_fail_with(session, page, OVERTAKEN)
+                       ? client_fail_with(session, page, COMPACTED_MEANWHILE_HINT)
                        : client_fail(session, page);
         }
         for (size_t i = 0; i < page->n_kvs; i++)
@@ -97,7 +98,8 @@ static enum err write_state(struct statemachine *sm, uint64_t revision, struct s
             export_write_item(writer, &(struct export_item){ kv.key, kv.value, lease.ttl_ms,
                                                              lease.single ? 0 : kv.lease });
         }
-        if ((more = page.more)) {
+        more = page.more;
+        if (more) {
             blob_unref(after);
             after = blob_ref(page.last);
             query.after = blob_slice(after);
@@ -117,9 +119,12 @@ static int export_backup(const struct client_flags *flags, struct slice prefix,
     enum err err = backup_file_open(flags->backup, &backup);
     if (err == OK)
         err = backup_file_revision(&backup, flags->call.at, &revision);
-    if (err != OK)
+    bool is_open = err == OK;
+    if (is_open)
+        err = write_state(backup.sm, revision, prefix, writer);
+    if (!is_open)
         status = backup_file_fail(&backup, err);
-    else if ((err = write_state(backup.sm, revision, prefix, writer)) != OK)
+    else if (err != OK)
         status = usage_error("cannot read %s: %s", flags->backup, err_text(err));
     else if (snapshot_file_has_changed(&backup.file))
         status = usage_error("%s changed while it was read; discard the output and try again",

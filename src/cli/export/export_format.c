@@ -83,14 +83,14 @@ static bool read_more(struct export_reader *reader)
     if (n < 0)
         return errno == EINTR || reject(reader->why, "cannot be read: %s", strerror(errno));
     reader->at_eof = n == 0;
+    const char *fresh = reader->buf + reader->size;
     reader->size += (size_t)n;
-    return reader->spool < 0 ||
-           descriptors_write_all(reader->spool, reader->buf + reader->size - n, (size_t)n) ==
-               (size_t)n ||
-           reject(reader->why,
-                  "cannot be copied to a temporary file: %s; set TMPDIR to a directory with more "
-                  "space",
-                  strerror(errno));
+    if (reader->spool >= 0 && descriptors_write_all(reader->spool, fresh, (size_t)n) != (size_t)n)
+        return reject(reader->why,
+                      "cannot be copied to a temporary file: %s; set TMPDIR to a directory with "
+                      "more space",
+                      strerror(errno));
+    return true;
 }
 
 /* Stores the next line in *line, with its line feed if it has one.  At the end of the file, the
@@ -102,7 +102,8 @@ static bool read_line(struct export_reader *reader, struct slice *line)
         const char *start = reader->buf + reader->start;
         size_t size = reader->size - reader->start;
         const char *end = memchr(start + searched, '\n', size - searched);
-        if (memchr(start + searched, '\0', (end != NULL ? (size_t)(end - start) : size) - searched))
+        size_t text_size = end != NULL ? (size_t)(end - start) : size;
+        if (memchr(start + searched, '\0', text_size - searched) != NULL)
             return reject(reader->why, "is not text; decompress the file, or read a backup with: "
                                        "holdfast export --backup=FILE | holdfast import -");
         if (end != NULL || reader->at_eof) {
@@ -120,7 +121,8 @@ static bool read_line(struct export_reader *reader, struct slice *line)
 
 /* ---- reading objects */
 
-enum { KEY, KEY_B64, VALUE, VALUE_B64, TTL_MS, LEASE, COUNT, SHA256, MEMBERS = SHA256 + 4 };
+enum { KEY, KEY_B64, VALUE, VALUE_B64, TTL_MS, LEASE, COUNT, SHA256, FIRST_IGNORED };
+enum { IGNORED_MEMBERS = 3, MEMBERS = FIRST_IGNORED + IGNORED_MEMBERS };
 
 /* The members that a line may have, in the order of the enum above.  The last three are accepted
  * but ignored, so that the items of `holdfast list --output=json` can be imported too. */
@@ -139,9 +141,17 @@ static bool is_blank(const char *text, const char *end)
  * string at that NUL. */
 static bool has_escaped_nul(const char *text, const char *end)
 {
-    for (; end - text >= 6 && (text = memchr(text, '\\', (size_t)(end - text - 5))); text += 2)
-        if (memcmp(text, "\\u0000", 6) == 0)
+    static const char escape[] = "\\u0000";
+    const ptrdiff_t escape_size = sizeof escape - 1;
+    while (end - text >= escape_size) {
+        size_t possible_starts = (size_t)(end - text - escape_size) + 1;
+        text = memchr(text, '\\', possible_starts);
+        if (text == NULL)
+            return false;
+        if (memcmp(text, escape, (size_t)escape_size) == 0)
             return true;
+        text += 2; /* Also skip the escaped character, which may be another backslash. */
+    }
     return false;
 }
 
@@ -179,14 +189,17 @@ static bool read_bytes(cJSON *const *members, int which, size_t min, size_t max,
                        char *why)
 {
     bool is_base64 = members[which] == NULL;
-    char *text = cJSON_GetStringValue(members[which + is_base64]);
+    int present = is_base64 ? which + 1 : which;
+    char *text = cJSON_GetStringValue(members[present]);
     if (text == NULL || (!is_base64 && members[which + 1] != NULL))
         return reject(why, "must have either \"%s\" or \"%s\", as a string", names[which],
                       names[which + 1]);
     *out = slice_text(text);
-    if (is_base64 ? !base64_decode(BASE64_STANDARD, *out, (unsigned char *)text, &out->size)
-                  : !json_is_text(*out))
-        return reject(why, "has a \"%s\" that is not %s", names[which + is_base64],
+    bool is_valid = is_base64
+                        ? base64_decode(BASE64_STANDARD, *out, (unsigned char *)text, &out->size)
+                        : json_is_text(*out);
+    if (!is_valid)
+        return reject(why, "has a \"%s\" that is not %s", names[present],
                       is_base64 ? "base64" : "UTF-8");
     return (out->size >= min && out->size <= max) ||
            reject(why, "has a %s of %zu bytes; it must have %zu to %zu", names[which], out->size,
@@ -213,9 +226,10 @@ static bool read_item(cJSON *const *members, struct export_item *item, char *why
         !read_number(members[TTL_MS], LEASE_TTL_MIN_MS, LEASE_TTL_MAX_MS, &item->ttl_ms))
         return reject(why, "needs a \"ttl_ms\" from %d to %llu", LEASE_TTL_MIN_MS,
                       LEASE_TTL_MAX_MS);
-    return members[LEASE] == NULL ||
-           (lease != NULL && text_read_id(slice_text(lease), &item->lease) && item->lease != 0) ||
-           reject(why, "has a \"lease\" that is not 16 hexadecimal digits");
+    if (members[LEASE] == NULL)
+        return true;
+    bool is_id = lease != NULL && text_read_id(slice_text(lease), &item->lease) && item->lease != 0;
+    return is_id || reject(why, "has a \"lease\" that is not 16 hexadecimal digits");
 }
 
 #define IF_EDITED "; if you have edited it, remove this line and import with --partial"

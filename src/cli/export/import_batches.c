@@ -95,7 +95,9 @@ static bool note_result(struct importer *importer, struct holdfast_result *resul
 static int compare_leases(const void *one, const void *other)
 {
     const struct new_lease *a = one, *b = other;
-    return (a->old_id > b->old_id) - (a->old_id < b->old_id);
+    if (a->old_id == b->old_id)
+        return 0;
+    return a->old_id < b->old_id ? -1 : 1;
 }
 
 static struct new_lease *lease_of(struct importer *importer, const struct export_item *item)
@@ -140,8 +142,12 @@ static bool prepare_leases(struct importer *importer, struct batch *batch, bool 
 {
     for (size_t i = 0; i < batch->n_leases; i++) {
         struct new_lease *lease = batch->leases[i];
-        if (lease->id[0] == '\0' ? !grant(importer, lease)
-                                 : one_has_expired && !renew(importer, lease))
+        bool is_usable = true;
+        if (lease->id[0] == '\0')
+            is_usable = grant(importer, lease);
+        else if (one_has_expired)
+            is_usable = renew(importer, lease);
+        if (!is_usable)
             return false;
         memcpy(batch->ids[i], lease->id, LEASE_TEXT);
     }
@@ -184,10 +190,13 @@ static bool add_item(struct importer *importer, struct batch *batch, const struc
     }
     if (batch->n == BATCH_KEYS || (batch->n > 0 && batch->size + size > BATCH_BYTES))
         return false;
-    if (item->lease == 0)
+    if (item->lease == 0) {
         op.ttl_ms = item->ttl_ms;
-    else if ((op.lease = add_lease(batch, lease_of(importer, item))) == NULL)
-        return false;
+    } else {
+        op.lease = add_lease(batch, lease_of(importer, item));
+        if (op.lease == NULL)
+            return false;
+    }
     if (size > batch->capacity) {
         batch->capacity = size;
         batch->bytes = memory_grow(batch->bytes, size, 1);
@@ -277,14 +286,17 @@ static struct holdfast_result *write_part(struct importer *importer, struct batc
 static void write_batch(struct importer *importer, struct batch *batch, size_t first, size_t n)
 {
     struct import_outcome *outcome = &importer->outcome;
-    struct holdfast_result *result;
-    if (outcome->failure != NULL || (result = write_part(importer, batch, first, n)) == NULL)
+    if (outcome->failure != NULL)
+        return;
+    struct holdfast_result *result = write_part(importer, batch, first, n);
+    if (result == NULL)
         return;
     bool is_refused = needs_put(batch) ? result->error == HOLDFAST_CONDITION_FAILED
                                        : result->error == HOLDFAST_OK && !result->succeeded;
     if (!is_refused) {
         outcome->revision = MAX(outcome->revision, result->revision);
-        outcome->keys += note_result(importer, result) ? n : 0;
+        if (note_result(importer, result))
+            outcome->keys += n;
         return;
     }
     holdfast_result_free(result);
@@ -345,12 +357,13 @@ struct import_outcome import_write_batches(struct holdfast *db, const struct hol
     if (plan->largest_value > BATCH_BYTES)
         importer.outcome.failure = check_size(db, *call, plan->largest_key, plan->largest_value);
     importer.next = export_read(reader, &importer.item);
-    while (plan->ascending && plan->largest_value <= PARALLEL_VALUE_MAX && n < THREADS - 1 &&
+    bool in_parallel = plan->ascending && plan->largest_value <= PARALLEL_VALUE_MAX;
+    while (in_parallel && n < THREADS - 1 &&
            pthread_create(&threads[n], NULL, write_batches, &importer) == 0)
         n++;
     write_batches(&importer);
-    while (n > 0)
-        pthread_join(threads[--n], NULL);
+    for (size_t i = 0; i < n; i++)
+        pthread_join(threads[i], NULL);
     tdestroy(importer.leases, free);
     importer.outcome.is_invalid = importer.next == EXPORT_INVALID;
     return importer.outcome;

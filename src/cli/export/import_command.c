@@ -42,7 +42,8 @@ static int open_spool(struct input *input)
     const char *folder = getenv("TMPDIR");
     folder = folder != NULL && folder[0] != '\0' ? folder : "/tmp";
     snprintf(path, sizeof path, "%s/holdfast-import-XXXXXX", folder);
-    if ((input->spool = mkstemp(path)) < 0)
+    input->spool = mkstemp(path);
+    if (input->spool < 0)
         return usage_error("cannot create a temporary file in %s: %s; set TMPDIR, or import a file",
                            folder, shortage_strerror(errno, folder));
     unlink(path);
@@ -70,9 +71,9 @@ static enum export_next read_all(struct export_reader *reader, struct import_pla
     unsigned char last[KEY_SIZE_MAX];
     size_t last_size = 0;
     struct export_item item;
-    enum export_next next;
     out->ascending = true;
-    while ((next = export_read(reader, &item)) == EXPORT_ITEM) {
+    enum export_next next = export_read(reader, &item);
+    for (; next == EXPORT_ITEM; next = export_read(reader, &item)) {
         out->ascending &= slice_compare(slice_of(last, last_size), item.key) < 0;
         slice_copy(last, item.key);
         last_size = item.key.size;

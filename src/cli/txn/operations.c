@@ -53,7 +53,10 @@ static bool read_option(char *word, bool percent, struct holdfast_op *op,
         op->lease = text;
     } else if (adds &&
                (slice_equal(name, slice_text("min")) || slice_equal(name, slice_text("max")))) {
-        *(word[1] == 'i' ? &extras->min : &extras->max) = text;
+        if (slice_equal(name, slice_text("min")))
+            extras->min = text;
+        else
+            extras->max = text;
         op->type = HOLDFAST_OP_ADD_WITHIN;
         op->extras = extras;
     } else if (pops && slice_equal(name, slice_text("value"))) {
@@ -163,6 +166,22 @@ static int refuse_comparison(const char *key)
         key);
 }
 
+/* Parses the number that a comparison compares with.  Only HOLDFAST_HAS_NUMBER takes a negative
+ * one, which is stored in two's complement. */
+static bool read_operand(const char *word, enum holdfast_aspect aspect, uint64_t *out)
+{
+    if (aspect != HOLDFAST_HAS_NUMBER)
+        return slice_number(slice_text(word), out);
+    bool negative = word[0] == '-';
+    uint64_t magnitude;
+    uint64_t magnitude_max = negative ? (uint64_t)INT64_MAX + 1 : INT64_MAX;
+    if (!slice_number(slice_text(negative ? word + 1 : word), &magnitude) ||
+        magnitude > magnitude_max)
+        return false;
+    *out = negative ? 0 - magnitude : magnitude;
+    return true;
+}
+
 /* Parses one comparison from the front of `words`, such as `KEY absent`, `KEY revision = 58` or
  * `each PREFIX value = x`.  Returns the number of words used, or prints an error and returns 0. */
 static int read_comparison(int n, char **words, bool percent, struct holdfast_comparison *out)
@@ -174,28 +193,29 @@ static int read_comparison(int n, char **words, bool percent, struct holdfast_co
         int rest = read_comparison(n - 1, words + 1, percent, out);
         return rest > 0 ? rest + 1 : 0;
     }
-    int each = strcmp(words[0], "each") == 0 && n > 2, taken = each + 2;
+    enum { KEY, ASPECT, RELATION, OPERAND };
+    bool has_each = strcmp(words[0], "each") == 0 && n > 2;
+    int skipped = has_each ? 1 : 0;
+    char **parts = words + skipped;
+    int n_parts = n - skipped;
     memset(out, 0, sizeof *out);
-    if (n < taken || !read_aspect(words[each + 1], &out->aspect))
-        return refuse_comparison(words[n > each ? each : 0]);
-    out->is_prefix = each || out->aspect == HOLDFAST_HAS_COUNT;
-    if (out->aspect >= HOLDFAST_HAS_VALUE) {
-        taken += 2;
-        if (n < taken || !read_relation(words[each + 2], &out->relation))
-            return refuse_comparison(words[each]);
-        out->value = holdfast_text(words[each + 3]);
-    }
-    if (out->aspect > HOLDFAST_HAS_VALUE) {
-        bool is_signed = out->aspect == HOLDFAST_HAS_NUMBER;
-        bool negative = is_signed && words[each + 3][0] == '-';
-        if (!slice_number(slice_text(words[each + 3] + negative), &out->number) ||
-            (is_signed && out->number > (uint64_t)INT64_MAX + negative))
+    if (n_parts <= ASPECT || !read_aspect(parts[ASPECT], &out->aspect))
+        return refuse_comparison(parts[KEY]);
+    out->is_prefix = has_each || out->aspect == HOLDFAST_HAS_COUNT;
+    int last_part = ASPECT;
+    if (out->aspect != HOLDFAST_IS_PRESENT && out->aspect != HOLDFAST_IS_ABSENT) {
+        last_part = OPERAND;
+        if (n_parts <= OPERAND || !read_relation(parts[RELATION], &out->relation))
+            return refuse_comparison(parts[KEY]);
+        if (out->aspect == HOLDFAST_HAS_VALUE)
+            out->value = holdfast_text(parts[OPERAND]);
+        else if (!read_operand(parts[OPERAND], out->aspect, &out->number))
             return print_failure("\"%.100s\" is not a number and cannot be compared with a %s",
-                                 words[each + 3], words[each + 1]);
-        out->number = negative ? 0 - out->number : out->number;
-        out->value = holdfast_bytes(NULL, 0);
+                                 parts[OPERAND], parts[ASPECT]);
     }
-    return client_key(words[each], percent, &out->key) ? taken : 0;
+    if (!client_key(parts[KEY], percent, &out->key))
+        return 0;
+    return skipped + last_part + 1;
 }
 
 /* ---- words */
@@ -230,7 +250,8 @@ static int add_one(struct operations *all, int n, char **words)
         all->section == IF
             ? read_comparison(n, words, all->percent, &all->comparisons[all->n[IF]])
             : read_operation(n, words, where, all->percent, &all->ops[n_ops], &all->extras[n_ops]);
-    all->n[all->section] += taken > 0;
+    if (taken > 0)
+        all->n[all->section]++;
     return taken;
 }
 

@@ -163,7 +163,8 @@ static int run_shell(struct session *session, struct operations *all)
                    : "one operation per line: set KEY VALUE, get KEY, delete KEY, add KEY NUMBER");
     while (status == COMMAND_CONTINUE) {
         lines = memory_grow(lines, n + 1, sizeof *lines);
-        char *line = lines[n++] = session->next_line(session, all->is_txn ? "txn> " : "batch> ");
+        char *line = session->next_line(session, all->is_txn ? "txn> " : "batch> ");
+        lines[n++] = line;
         if (line == NULL || strcmp(line, "cancel") == 0)
             status = usage_error("the %s was discarded; nothing was sent",
                                  all->is_txn ? "txn" : "batch");
@@ -174,8 +175,8 @@ static int run_shell(struct session *session, struct operations *all)
              * is discarded. */
             status = COMMAND_USAGE;
     }
-    while (n > 0)
-        free(lines[--n]);
+    for (size_t i = 0; i < n; i++)
+        free(lines[i]);
     free(lines);
     return status;
 }
