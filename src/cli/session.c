@@ -97,18 +97,21 @@ static struct holdfast_call call_of(const struct client_flags *flags)
     return call;
 }
 
+static const char EXIT_STATUSES[] =
+    "0 means success, and otherwise:\n"
+    "  1  the key does not exist, a condition does not hold, the revision is compacted,\n"
+    "     or some requests of a benchmark failed\n"
+    "  2  the command line is wrong, or the request or its credentials were refused\n"
+    "  3  the cluster did not answer, or cannot serve the request now\n"
+    "  4  it is unknown whether the write was applied";
+
 int client_command_run(struct session *session, const struct client_command *command, int argc,
                        char **argv)
 {
     const struct usage usage = {
         .arguments = command->arguments,
         .summary = command->summary,
-        .exit_status =
-            session->in_shell
-                ? NULL
-                : "0 done, 1 no such key, the condition does not hold, the revision is "
-                  "compacted,\nor some requests of a load failed, 2 wrong usage, 3 no answer from "
-                  "the cluster,\n4 unknown whether the write was applied",
+        .exit_status = session->in_shell ? NULL : EXIT_STATUSES,
         .flags = client_flags,
         .groups = command->flags | FLAG_COMMON | (session->in_shell ? 0u : FLAG_CONNECTION),
         .arguments_min = command->arguments_min,
