@@ -3,8 +3,12 @@
  * A permission is written as one word.  For example, read:app/ covers all keys that begin with
  * app/, write=app/a covers one key, and admin:members allows membership changes.  Permissions are
  * printed in the same form. */
+#include "client_flags.h"
+#include "commands.h"
+#include "output.h"
 #include "session.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/client.h>
 #include <holdfast/command_line.h>
 #include <holdfast/json_tree.h>

@@ -6,7 +6,10 @@
  * backup_rotation.h.
  *
  * Concurrent backups to the same file or directory take turns, by flock(2). */
+#include "client_flags.h"
+#include "commands.h"
 #include "interrupt.h"
+#include "output.h"
 #include "session.h"
 
 #include <holdfast/backup_checksums.h>

@@ -1,7 +1,10 @@
 /* commands.c - the table of the commands that talk to a cluster.  Each row has the name, the
  * arguments and the summary for --help, the accepted groups of flags, the least and the most
  * arguments, and the function that runs the command. */
+#include "commands.h"
+#include "client_flags.h"
 #include "session.h"
+#include "split_words.h"
 
 #include <holdfast/limits.h>
 

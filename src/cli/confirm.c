@@ -1,10 +1,11 @@
 /* confirm.c - shows what a destructive command would do, and asks whether to go ahead.  The command
  * first sends its request as a dry run, and passes the description here.  Without a terminal, only
  * --yes lets the command proceed. */
-#include "session.h"
+#include "confirm.h"
+
+#include "output.h"
 
 #include <holdfast/blob.h>
-#include <holdfast/client.h>
 #include <holdfast/command_line.h>
 
 #include <stdio.h>

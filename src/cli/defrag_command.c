@@ -1,7 +1,10 @@
 /* defrag_command.c - holdfast defrag: the nodes shrink their files, one after the other.
  *
  * The leader goes last, so that leadership changes at most once. */
+#include "commands.h"
+#include "output.h"
 #include "session.h"
+#include "status_commands.h"
 
 #include <holdfast/client.h>
 #include <holdfast/command_line.h>

@@ -1,9 +1,12 @@
 /* kv_commands.c - the commands get, put, touch, delete and list.  Each is a thin layer over one
  * call of libholdfast.  `list` fetches page after page, and prints each page as it arrives. */
-#include "session.h"
+#include "kv_commands.h"
+
+#include "commands.h"
+#include "output.h"
+#include "past_commands.h"
 
 #include <holdfast/blob.h>
-#include <holdfast/client.h>
 #include <holdfast/command_line.h>
 #include <holdfast/json.h>
 #include <holdfast/text.h>

@@ -1,5 +1,7 @@
 /* lease_commands.c - holdfast lease, which lists, grants, renews or revokes leases.  Each
  * subcommand sends one request, so `keepalive` renews a lease only once. */
+#include "commands.h"
+#include "output.h"
 #include "session.h"
 
 #include <holdfast/blob.h>

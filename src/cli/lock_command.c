@@ -8,7 +8,11 @@
  *
  * Without a command, the process prints the fencing token and holds the lock until a signal
  * arrives. */
+#include "client_flags.h"
+#include "commands.h"
 #include "interrupt.h"
+#include "kv_commands.h"
+#include "output.h"
 #include "session.h"
 
 #include <holdfast/client.h>

@@ -2,6 +2,8 @@
  *
  * The subcommand is normally the first argument.  It may also follow its flags, as in `holdfast
  * --endpoints=db1 get a`, or be named by -mode, as in `holdfast -mode=server`. */
+#include "client_flags.h"
+#include "commands.h"
 #include "demo/demo.h"
 #include "session.h"
 

@@ -1,9 +1,11 @@
 /* member_commands.c - the commands member and leader, which list, add, remove, promote and replace
  * members, and transfer leadership.  The cluster checks and makes each change.  This file sends the
  * request and tells the operator what to do next. */
-#include "session.h"
+#include "member_commands.h"
 
-#include <holdfast/client.h>
+#include "commands.h"
+#include "output.h"
+
 #include <holdfast/command_line.h>
 #include <holdfast/json_tree.h>
 

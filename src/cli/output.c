@@ -2,11 +2,9 @@
  *
  * A result is printed as text, or as the node's raw JSON with --output=json.  An error is printed
  * with a hint on what to do, and is mapped to one of the documented exit statuses. */
-#include "session.h"
+#include "output.h"
 
 #include <holdfast/blob.h>
-#include <holdfast/client.h>
-#include <holdfast/command_line.h>
 #include <holdfast/connect.h>
 #include <holdfast/json.h>
 #include <holdfast/json_tree.h>

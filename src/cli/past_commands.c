@@ -1,10 +1,14 @@
 /* past_commands.c - the commands history, which lists old versions of keys, and compact, which
  * discards them.  This file also prints the "to undo: ..." line that follows a delete or a
  * revert. */
-#include "session.h"
+#include "past_commands.h"
+
+#include "client_flags.h"
+#include "commands.h"
+#include "confirm.h"
+#include "output.h"
 
 #include <holdfast/blob.h>
-#include <holdfast/client.h>
 #include <holdfast/command_line.h>
 #include <holdfast/connect.h>
 #include <holdfast/text.h>

@@ -2,6 +2,12 @@
  *
  * The command sends the revert as a dry run, shows the preview, and asks for confirmation.  It then
  * sends the real revert, on the condition that the keys have not changed since the preview. */
+#include "client_flags.h"
+#include "commands.h"
+#include "confirm.h"
+#include "kv_commands.h"
+#include "output.h"
+#include "past_commands.h"
 #include "session.h"
 
 #include <holdfast/client.h>

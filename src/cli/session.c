@@ -3,6 +3,8 @@
  * shell's connection. */
 #include "session.h"
 
+#include <holdfast/command_line.h>
+
 #include <stdio.h>
 #include <string.h>
 

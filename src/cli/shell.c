@@ -1,7 +1,10 @@
 /* shell.c - holdfast shell: runs client commands line by line, over one connection to the cluster.
  * On a terminal, libedit provides line editing, a history and completion.  Otherwise the lines are
  * read from standard input as a script. */
+#include "commands.h"
+#include "output.h"
 #include "session.h"
+#include "split_words.h"
 
 #include <holdfast/client.h>
 #include <holdfast/command_line.h>

@@ -1,5 +1,11 @@
 /* status_commands.c - the commands that report on a cluster: status (one line per node), info (the
  * leader and the members), stats and health. */
+#include "status_commands.h"
+
+#include "client_flags.h"
+#include "commands.h"
+#include "member_commands.h"
+#include "output.h"
 #include "session.h"
 
 #include <holdfast/client.h>
@@ -7,7 +13,6 @@
 #include <holdfast/connect.h>
 #include <holdfast/json_tree.h>
 #include <holdfast/limits.h>
-#include <holdfast/progress.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>

@@ -2,6 +2,10 @@
  *
  * The cluster version says which formats the nodes may use.  Until `finalize` raises it, each node
  * can still go back to the old program. */
+#include "client_flags.h"
+#include "commands.h"
+#include "confirm.h"
+#include "output.h"
 #include "session.h"
 
 #include <holdfast/client.h>

@@ -1,5 +1,9 @@
 /* usage_command.c - holdfast usage: prints the prefixes with the most bytes and the most keys.  The
  * node does the counting (GET /usage), and this file formats the two rankings. */
+#include "client_flags.h"
+#include "commands.h"
+#include "kv_commands.h"
+#include "output.h"
 #include "session.h"
 
 #include <holdfast/base64.h>

@@ -1,6 +1,10 @@
 /* watch_command.c - holdfast watch: prints changes as they happen.  By default, the output has
  * columns on a terminal, and lines of JSON otherwise.  Once the watch has connected, it waits out
  * any outage of the cluster and then resumes. */
+#include "client_flags.h"
+#include "commands.h"
+#include "kv_commands.h"
+#include "output.h"
 #include "session.h"
 
 #include <holdfast/client.h>

@@ -1,10 +1,9 @@
 /* buffer.c - a growable buffer, and the encodings in which the library writes requests into it:
  * percent-encoding for URLs, and JSON strings or base64 for bodies. */
-#include "internal.h"
+#include "buffer.h"
 
 #include <holdfast/base64.h>
 #include <holdfast/blob.h>
-#include <holdfast/client.h>
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,9 +1,16 @@
 /* curl_handles.c - creates and frees the libcurl handles of a connection.  Forks are held off
  * meanwhile, because libcurl may take locks of the TLS library that a child would inherit
  * locked. */
-#include "internal.h"
+#include "curl_handles.h"
+
+#include "fork.h"
 
 #include <stdlib.h>
+
+enum {
+    /* Each `struct connection` keeps at most this many sockets open, to different nodes. */
+    SOCKETS_IDLE_MAX = 5,
+};
 
 void curl_handles_free(struct connection *connection)
 {

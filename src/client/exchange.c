@@ -4,15 +4,30 @@
  * even a write.  We must prevent that, because the first copy may have been applied.  So on_send,
  * which libcurl calls before each transmission, allows only the first one.  The request counts as
  * not sent only if on_send never ran. */
-#include "internal.h"
+#include "exchange.h"
+
+#include "clock.h"
+#include "fork.h"
+#include "handle.h"
+#include "idempotency.h"
+#include "resolve.h"
+#include "tls_errors.h"
 
 #include <holdfast/arithmetic.h>
-#include <holdfast/client.h>
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+
+enum {
+    /* A socket that was idle for longer than this is not reused.  The limit is below the nodes' own
+     * idle timeout, so that a node does not close a socket just as we send on it. */
+    CONNECTION_AGE_MAX_S = 20,
+    /* The timeout that we ask of a node is at least this much shorter than our own, unless our own
+     * is very short. */
+    MARGIN_MIN_MS = 50,
+};
 
 /* A longer Retry-After header is treated as this long. */
 enum { RETRY_AFTER_MAX_S = 3600 };

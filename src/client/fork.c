@@ -9,7 +9,11 @@
  * for the parent too.  Instead, the child replaces each of their descriptors by an unconnected
  * socket.  So it can neither use a connection nor keep it open.  The descriptor's number stays
  * taken, so a call in progress cannot write to an unrelated file. */
-#include "internal.h"
+#include "fork.h"
+
+#include "buffer.h"
+#include "curl_handles.h"
+#include "handle.h"
 
 #include <holdfast/tcp.h>
 

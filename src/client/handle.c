@@ -1,14 +1,22 @@
 /* handle.c - opens and closes a library handle: its options, its credentials, and the pool of
  * idle connections that its threads share. */
-#include "internal.h"
-
 #include <holdfast/client.h>
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-enum { DEFAULT_ANSWER_MAX = 128 * 1024 * 1024 };
+#include "buffer.h"
+#include "fork.h"
+#include "handle.h"
+#include "tls_errors.h"
+
+enum {
+    /* A handle keeps at most this many unused `struct connection`s for later calls. */
+    CONNECTIONS_IDLE_MAX = 16,
+    DEFAULT_TIMEOUT_MS = 5000,
+    DEFAULT_ANSWER_MAX = 128 * 1024 * 1024,
+};
 
 static pthread_once_t curl_once = PTHREAD_ONCE_INIT;
 static bool handles_forks;

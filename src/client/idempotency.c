@@ -5,9 +5,11 @@
  * be forgotten, in the Idempotency-Done header of a later write.  It does so only if every attempt
  * with that key was answered.  An attempt that is still in flight must find the key, or it would be
  * applied a second time. */
-#include "internal.h"
+#include "idempotency.h"
 
-#include <holdfast/client.h>
+#include "buffer.h"
+#include "entropy.h"
+#include "tls_errors.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -8,8 +8,6 @@
  *
  * Another client can delete a lock's key while its lease lives, so each renewal of a lock also
  * checks the key. */
-#include "internal.h"
-
 #include <holdfast/arithmetic.h>
 #include <holdfast/client.h>
 #include <holdfast/json_tree.h>
@@ -20,6 +18,15 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "buffer.h"
+#include "clock.h"
+#include "fork.h"
+#include "handle.h"
+#include "outgoing_request.h"
+#include "requests.h"
+#include "response_parser.h"
+#include "result_memory.h"
 
 enum {
     DEFAULT_TTL_MS = 15 * 1000,

@@ -3,12 +3,16 @@
  * The endpoints are the nodes that the application passed to holdfast_open, and are never dropped.
  * All other URLs come from responses and are not trusted, so nodes_accept decides whether requests
  * may go there. */
-#include "internal.h"
-
-#include <holdfast/client.h>
+#include "nodes.h"
 
 #include <stdio.h>
 #include <string.h>
+
+enum {
+    DEFAULT_PORT = 8001,
+    /* After a node has failed or was not ready, it is tried last for this long. */
+    AVOID_MS = 10 * 1000,
+};
 
 struct url {
     bool https;

@@ -3,9 +3,12 @@
  * Each one checks its arguments, builds the path, query and body of an HTTP request, and passes
  * them to request_run.  That function sends the request through retry.c, and has response_parser.c
  * fill the result. */
-#include "internal.h"
+#include "requests.h"
 
-#include <holdfast/client.h>
+#include "handle.h"
+#include "result_memory.h"
+#include "retry.h"
+
 #include <holdfast/json_tree.h>
 
 #include <cjson/cJSON.h>

@@ -4,14 +4,15 @@
  * connect timeout passes, libcurl still waits for the resolver and then discards the answer, so
  * with a dead first name server every attempt would fail.  Second, libcurl caches addresses for a
  * minute, during which a node that has moved cannot be reached. */
-#include "internal.h"
-
 #include <holdfast/client.h>
 
 #include <arpa/inet.h>
 #include <netdb.h>
 #include <stdio.h>
 #include <string.h>
+
+#include "buffer.h"
+#include "resolve.h"
 
 /* Returns the "host:port" part of a node's base URL. */
 static const char *authority_of(const char *node)

@@ -1,11 +1,10 @@
 /* response_parser.c - parses JSON responses into results.  Nothing in a response is trusted.  The
  * type of each member is checked, and a required member that is missing or malformed makes the call
  * fail with HOLDFAST_BROKEN_ANSWER. */
-#include "internal.h"
+#include "response_parser.h"
 
 #include <holdfast/base64.h>
 #include <holdfast/blob.h>
-#include <holdfast/client.h>
 #include <holdfast/json_tree.h>
 
 #include <cjson/cJSON.h>

@@ -7,10 +7,21 @@
  * A node that is suspended, or that has no leader, would hold a write until the deadline, and leave
  * its outcome unknown.  So if there are other nodes to choose from, a node that has not served
  * lately is first asked whether it is ready (GET /readyz). */
-#include "internal.h"
+#include "retry.h"
+
+#include "buffer.h"
+#include "clock.h"
+#include "curl_handles.h"
+#include "entropy.h"
+#include "exchange.h"
+#include "fork.h"
+#include "handle.h"
+#include "idempotency.h"
+#include "nodes.h"
+#include "response_parser.h"
+#include "tls_errors.h"
 
 #include <holdfast/arithmetic.h>
-#include <holdfast/client.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>
@@ -18,6 +29,20 @@
 #include <string.h>
 
 enum {
+    /* In the first pass over the nodes, the timeout of GET /readyz lies between these two
+     * bounds. */
+    CHECK_MIN_MS = 250,
+    CHECK_MAX_MS = 1000,
+    /* A TLS connection gets at least this long to be set up, if the deadline allows.  Giving up
+     * earlier would waste the work that a busy node has put into the handshake. */
+    HANDSHAKE_MS = 1500,
+    BACKOFF_MIN_MS = 20,
+    BACKOFF_MAX_MS = 400,
+    REDIRECTS_MAX = 4,
+    /* A write is not retried if less than this time is left before the deadline. */
+    WRITE_AGAIN_MIN_MS = 50,
+    LEARN_MS = 500, /* The longest time that a call spends on refreshing the list of members. */
+    LEARN_EVERY_MS = 30 * 1000,
     /* The pause between two passes over the nodes, and the timeout of a readiness check, double
      * with each failed pass, but only this often. */
     DOUBLINGS_MAX = 5,

@@ -2,15 +2,22 @@
  *
  * libcurl passes on OpenSSL's messages, which do not say what to do.  This file recognizes them by
  * their wording, and replaces them with a plain message and a hint. */
-#include "internal.h"
+#include "tls_errors.h"
 
-#include <holdfast/client.h>
+#include "curl_handles.h"
+#include "fork.h"
+#include "handle.h"
+#include "nodes.h"
 
 #include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
+
+enum {
+    PROBE_MS = 500, /* The timeout of the handshake that tests whether a port speaks TLS. */
+};
 
 bool token_is_valid(const char *token)
 {

@@ -4,14 +4,24 @@
  * response is an endless stream with one JSON object per line.  A large revision is split over
  * several lines, which are merged before the application sees them.  When the stream ends with a
  * transient error, the next request goes to another node. */
-#include "internal.h"
-
 #include <holdfast/client.h>
 #include <holdfast/json_tree.h>
 
 #include <cjson/cJSON.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "buffer.h"
+#include "clock.h"
+#include "exchange.h"
+#include "fork.h"
+#include "handle.h"
+#include "nodes.h"
+#include "outgoing_request.h"
+#include "requests.h"
+#include "response_parser.h"
+#include "result_memory.h"
+#include "retry.h"
 
 enum {
     PAUSE_MS = 20,

@@ -2,7 +2,7 @@
  *
  * What is accepted is within limits, and says the same when it is written down anew.  The first
  * byte of an input chooses. */
-#include "src/client/internal.h"
+#include "src/client/buffer.h"
 #include "src/api/rest/batch_parser.h"
 #include "src/api/rest/json_reader.h"
 #include "tests/fuzz/fuzz.h"

@@ -2,7 +2,7 @@
  * and keys, percent-encoded and back.
  *
  * The first line of an input is the target, the second If-Match, the third If-None-Match. */
-#include "src/client/internal.h"
+#include "src/client/buffer.h"
 #include <holdfast/base64.h>
 #include "src/api/rest/cursor.h"
 #include "src/api/parameters.h"

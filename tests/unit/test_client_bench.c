@@ -1,6 +1,8 @@
 /* test_client_bench.c - the pure parts of `holdfast bench`: generating requests, scheduling them,
  * and showing their latencies. */
 #include "src/cli/bench/bench.h"
+#include "src/cli/bench/bench_load.h"
+#include "src/cli/bench/bench_report.h"
 #include <holdfast/text.h>
 
 #include <holdfast/limits.h>

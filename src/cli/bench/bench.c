@@ -4,8 +4,13 @@
  * deletes the keys that it wrote.  After an interrupt, the command still prints the result so far
  * and deletes the keys.  A second interrupt ends the process at once. */
 #include "bench.h"
+#include "../client_flags.h"
+#include "../commands.h"
 #include "../interrupt.h"
+#include "../output.h"
 #include "../session.h"
+#include "bench_load.h"
+#include "bench_report.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/client.h>

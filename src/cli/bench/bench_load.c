@@ -4,17 +4,14 @@
  * sends its next request as soon as the previous one is answered.  With --rate, each request is due
  * at a fixed time, and its latency counts from that time even if it is sent late.  So a stall of
  * the cluster shows in all the requests that it delayed. */
-#include "../session.h"
-#include "bench.h"
+#include "bench_load.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
-#include <holdfast/client.h>
 #include <holdfast/clock.h>
 #include <holdfast/command_line.h>
 #include <holdfast/connect.h>
 #include <holdfast/descriptors.h>
-#include <holdfast/histogram.h>
 #include <holdfast/limits.h>
 #include <holdfast/text.h>
 

@@ -1,11 +1,12 @@
 /* bench_report.c - prints the results of a benchmark, as text or as JSON: the throughput, the
  * failures, the quantiles of the latency, and a histogram. */
-#include "../session.h"
-#include "bench.h"
+#include "bench_report.h"
+
+#include "../client_flags.h"
+#include "../output.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/client.h>
-#include <holdfast/histogram.h>
 #include <holdfast/json.h>
 #include <holdfast/text.h>
 

@@ -5,6 +5,9 @@
 #include "demo.h"
 
 #include "../interrupt.h"
+#include "demo_cluster.h"
+#include "demo_tour.h"
+#include "playground.h"
 
 #include <holdfast/command_line.h>
 #include <holdfast/text.h>

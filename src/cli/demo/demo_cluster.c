@@ -1,9 +1,10 @@
 /* demo_cluster.c - manages the demo's nodes: chooses their ports and their directory, and starts,
  * kills and stops their processes.  Each node is this same executable, run as `holdfast server`,
  * with its log in a file of the directory. */
-#include "demo.h"
+#include "demo_cluster.h"
 
-#include <holdfast/client.h>
+#include "demo_network.h"
+
 #include <holdfast/clock.h>
 #include <holdfast/command_line.h>
 #include <holdfast/shortage.h>

@@ -4,8 +4,6 @@
  * the node really listens.  A connection between nodes begins with HTTP-style headers, and the
  * Raft-Addr header among them tells the relay which node is calling.  The nodes are ordinary
  * servers, and know nothing of the relay. */
-#include "demo.h"
-
 #include <holdfast/blob.h>
 #include <holdfast/thread.h>
 
@@ -19,6 +17,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "demo_cluster.h"
+#include "demo_network.h"
+#include "playground.h"
 
 enum { RELAYS_MAX = 256, HEAD_MAX = 8192, BUFFER_MAX = 1024 * 1024, STOP_POLL_US = 100 * 1000 };
 

@@ -1,7 +1,5 @@
 /* demo_tour.c - `holdfast demo --tour`: shows that nothing is lost when the leader is killed, and
  * fails if something is. */
-#include "demo.h"
-
 #include <holdfast/client.h>
 #include <holdfast/clock.h>
 
@@ -9,6 +7,9 @@
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
+
+#include "demo_cluster.h"
+#include "demo_tour.h"
 
 enum {
     /* The tour writes this many keys before it kills the leader, and as many afterwards. */

@@ -7,8 +7,6 @@
  *
  * The page fetches the Raft state directly from each node, which is why the demo starts the nodes
  * with --allow-origin for this page. */
-#include "demo.h"
-
 #include <holdfast/api.h>
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
@@ -19,6 +17,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "demo_cluster.h"
+#include "playground.h"
 
 enum { PORT = 8000 };
 

@@ -3,6 +3,10 @@
  *
  * Only one page of keys is in memory at a time.  The last line, with the count and the checksum, is
  * written only if all went well, so `holdfast import` notices an incomplete export. */
+#include "../client_flags.h"
+#include "../commands.h"
+#include "../kv_commands.h"
+#include "../output.h"
 #include "../session.h"
 #include "export_format.h"
 

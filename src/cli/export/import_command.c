@@ -1,6 +1,9 @@
 /* import_command.c - holdfast import: reads an export twice, first to verify it and then to write
  * its keys.  So a damaged file changes nothing.  A pipe cannot be read twice, so the first pass
  * copies it to an unlinked temporary file, the spool. */
+#include "../client_flags.h"
+#include "../commands.h"
+#include "../output.h"
 #include "../session.h"
 #include "export_format.h"
 #include "import_batches.h"

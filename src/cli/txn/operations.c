@@ -8,7 +8,7 @@
  * line. */
 #include "operations.h"
 
-#include "../session.h"
+#include "../output.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/command_line.h>

@@ -1,6 +1,10 @@
 /* txn_command.c - `holdfast batch` and `holdfast txn`: several operations in one atomic request.
  * They come as arguments, as lines from a file, standard input or the shell, or as JSON. */
+#include "../client_flags.h"
+#include "../commands.h"
+#include "../output.h"
 #include "../session.h"
+#include "../split_words.h"
 #include "operations.h"
 
 #include <holdfast/blob.h>

@@ -14,7 +14,7 @@ import unittest
 
 from support.cluster import PATIENCE, PROGRAM, main, wait_for
 
-PROBE_S = 0.5 # PROBE_MS in src/client/internal.h
+PROBE_S = 0.5 # PROBE_MS in src/client/tls_errors.c
 RESPONSE = {"key": "k", "value": "hello", "revision": 5, "create_revision": 5, "version": 1}
 
 

@@ -1,0 +1,57 @@
+/* bench_load.h - the requests of a load, and the client threads that send them.
+ *
+ * The requests are numbered.  Each one depends only on the plan and on its number, not on which
+ * client sends it or when.  So the same seed repeats the same load. */
+#ifndef CLI_BENCH_BENCH_LOAD_H
+#define CLI_BENCH_BENCH_LOAD_H
+
+#include "../client_flags.h"
+#include "../session.h"
+#include "bench.h"
+
+#include <holdfast/client.h>
+#include <holdfast/histogram.h>
+
+bool bench_is_read(const struct bench_plan *plan, uint64_t request);
+/* Returns the number of the key that operation `i` of a request uses.  `i` is 0, except in a
+ * batch. */
+uint64_t bench_key_number(const struct bench_plan *plan, uint64_t request, uint64_t i);
+/* These two functions need a plan with a --rate.  bench_due_us returns when a request is due, in
+ * microseconds from the start.  bench_due_before returns how many requests are due before the time
+ * `us`. */
+uint64_t bench_due_us(const struct bench_plan *plan, uint64_t request);
+uint64_t bench_due_before(const struct bench_plan *plan, uint64_t us);
+/* Returns how many keys one batch may write without exceeding a node's default limits, and at least
+ * 1. */
+uint64_t bench_batch_max(const struct bench *bench);
+/* Sets or deletes, according to `type`, the keys with the `n` given numbers in one batch.  The
+ * caller frees the result. */
+struct holdfast_result *bench_send_batch(struct holdfast *db, struct bench *bench,
+                                         const uint32_t *numbers, size_t n,
+                                         enum holdfast_op_type type);
+
+struct bench_result {
+    struct histogram reads, writes; /* The latencies of the successful requests, in microseconds. */
+    uint64_t failed, retries, sets;
+    uint64_t elapsed_us; /* How long the load has run, or 0 if it has not begun. */
+    /* With --rate, the number of requests that were due but were never sent, because all clients
+     * were busy. */
+    uint64_t unsent;
+    struct {
+        uint64_t requests;
+        struct holdfast_result *first;
+        /* - +    struct {| The failed requests, grouped by outcome and error.  Each group has a
+         * count, and the result of its first failure. */
+    } failures[BENCH_FAILURES_MAX];
+    size_t n_failures;
+};
+
+/* bench_run calls this function several times a second with the counts so far.  If it returns
+ * false, the clients start no further requests. */
+typedef bool bench_progress_fn(void *arg, const struct bench_result *result);
+/* Runs the load to its end, and stores the measurements in *out.  The caller frees the results in
+ * `out->failures`.  Prints an error and returns false if the clients could not be started. */
+bool bench_run(struct bench *bench, struct session *session, bench_progress_fn *on_progress,
+               void *arg, struct bench_result *out);
+
+#endif

@@ -1,0 +1,108 @@
+/* client_flags.h - the flags of all commands that talk to a cluster.
+ *
+ * All commands share one table of flags and one struct of values.  Each flag belongs to groups
+ * (enum client_flag), and each command names the groups that it accepts. */
+#ifndef CLI_CLIENT_FLAGS_H
+#define CLI_CLIENT_FLAGS_H
+
+#include <holdfast/client.h>
+#include <holdfast/command_line.h>
+#include <holdfast/connect.h>
+#include <holdfast/values.h>
+
+/* The flags of `holdfast bench`.  A flag that was not given and has no default is 0. */
+struct bench_plan {
+    size_t kind; /* The kind of requests to send, as an enum bench_kind. */
+    uint64_t clients;
+    /* The run ends at whichever of these two limits it reaches first.  0 means no limit. */
+    uint64_t seconds, requests;
+    /* The requests per second of all clients together.  0 means as fast as possible. */
+    uint64_t rate;
+    uint64_t reads; /* The percentage of reads in a mixed load. */
+    uint64_t batch; /* The number of keys that each request of a batch load writes. */
+    uint64_t keys, value_size, seed;
+    bool keep; /* True if the written keys are not deleted at the end. */
+};
+
+/* The --wait flag of `holdfast lock`.  Without the flag, the command waits for ever, so `given`
+ * tells that case apart from --wait=0. */
+struct lock_wait {
+    bool given;
+    uint64_t ms;
+};
+
+struct client_flags {
+    /* Some flags, such as --at, are parsed directly into this struct.  It lacks the timeout and the
+     * consistency, so pass the complete `session->call` to the library instead. */
+    struct holdfast_call call;
+    /* The endpoints and credentials.  In the shell, they are given once, when it starts. */
+    struct connect connect;
+    /* `json` is true for --output=json.  `output_given` is true for any --output. */
+    bool json, output_given;
+    uint64_t timeout_ms; /* 0 means the library's default timeout. */
+    /* An enum holdfast_consistency.  It is a size_t because flag_choice writes that type. */
+    size_t consistency;
+    uint64_t max_stale_ms;
+    bool raw, percent, keys_only, count, reverse, force, learner, certificate;
+    bool exact, initial, previous;
+    uint64_t from_revision; /* The revision at which a watch begins.  0 means the next revision. */
+    char *prefix, *start, *end, *delimiter, *match;
+    uint64_t limit; /* The most keys or changes to print.  0 means all. */
+    /* The revision, time or age that `revert` or `compact` goes back to, or NULL. */
+    const char *to;
+    bool dry_run, yes;
+    bool all; /* True if --all selects every key, instead of one key or a prefix. */
+    const char *file;
+    const char *backup; /* The backup file that `export` reads instead of a cluster, or NULL. */
+    /* True if `import` accepts a file without the last line, which has the checksum. */
+    bool partial;
+    const char *role; /* The roles for `token create`, separated by commas. */
+    uint64_t ttl_ms;
+    uint64_t lock_ttl_ms;
+    struct lock_wait wait;
+    const char *value; /* The text that `lock` shows to other clients as the holder. */
+    /* The value of --keep.  If it is not 0, `backup` writes into a directory and keeps this many
+     * backups there. */
+    uint64_t backups_kept;
+    struct bench_plan bench;
+};
+
+/* The groups of flags.  A command accepts the flags of the groups that its row in commands.c names.
+ * The table in client_flags.c says which flags each group has. */
+enum client_flag {
+    /* The endpoints and credentials.  Every command accepts them, except inside the shell. */
+    FLAG_CONNECTION = 1 << 0,
+    FLAG_COMMON = 1 << 1, /* Every command accepts --output and --timeout. */
+    FLAG_READ = 1 << 2,
+    FLAG_CONDITION = 1 << 3,
+    FLAG_RAW = 1 << 4,
+    FLAG_PERCENT = 1 << 5,
+    FLAG_PREFIX = 1 << 6,
+    FLAG_RANGE = 1 << 7,
+    FLAG_FILE = 1 << 8,
+    FLAG_MEMBER = 1 << 9,
+    FLAG_REPLACE = 1 << 10, /* This group has the flags of `holdfast backup`. */
+    FLAG_BENCH = 1 << 11,
+    FLAG_TOKEN = 1 << 12,
+    FLAG_LOCK = 1 << 13,
+    FLAG_PUT = 1 << 14,
+    FLAG_WATCH = 1 << 15,
+    FLAG_WRITE = 1 << 16,
+    FLAG_AT = 1 << 17,
+    FLAG_TO = 1 << 18,
+    FLAG_DRY_RUN = 1 << 19,
+    /* This group has --dry-run and --yes, for commands that ask before they act. */
+    FLAG_CONFIRM = 1 << 20,
+    FLAG_HISTORY = 1 << 21,
+    FLAG_REVERT = 1 << 22,
+    FLAG_ALL = 1 << 23,
+    FLAG_START = 1 << 25,
+    FLAG_EXPORT = 1 << 26,
+    FLAG_IMPORT = 1 << 27,
+    FLAG_TOUCH = 1 << 28,
+};
+
+/* The table of all flags.  Parsing with it fills a `struct client_flags`. */
+extern const struct flag client_flags[];
+
+#endif

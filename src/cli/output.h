@@ -1,0 +1,106 @@
+/* output.h - prints the results and errors of library calls. */
+#ifndef CLI_OUTPUT_H
+#define CLI_OUTPUT_H
+
+#include "client_flags.h"
+#include "session.h"
+
+#include <holdfast/client.h>
+#include <holdfast/command_line.h>
+
+#include <cjson/cJSON.h>
+#include <stdio.h>
+
+/* Sends a POST, PUT or DELETE with `object` as its JSON body, and frees `object`.  With NULL, the
+ * request has no body.  The caller frees the result. */
+struct holdfast_result *client_request(struct session *session, const char *method,
+                                       const char *path, cJSON *object);
+enum { PATH_TEXT_MAX = 1024 };
+/* Builds a URL path in `out` from `folder`, the percent-encoded `name`, and `rest`, as in
+ * "/cluster/members/", "node1" and "/promote". */
+void client_path(char out[PATH_TEXT_MAX], const char *folder, const char *name, const char *rest);
+
+/* Returns true if the call failed because of credentials, permissions or TLS.  Asking other nodes
+ * would not help then. */
+bool client_is_refused(const struct holdfast_result *result);
+/* Returns the exit status with which a command ends after this result. */
+enum command_status client_status_of(const struct holdfast_result *result);
+
+/* Reports a failed call, frees the result, and returns the exit status.  The message and a hint go
+ * to standard error.  With --output=json, the error also goes to standard output as JSON. */
+int client_fail(struct session *session, struct holdfast_result *result);
+/* Like client_fail, but prints `hint` instead of the usual advice for the error. */
+int client_fail_with(struct session *session, struct holdfast_result *result, const char *hint);
+/* Updates the node that the shell's prompt shows, from the leader or node in `result`. */
+void client_note(struct session *session, const struct holdfast_result *result);
+typedef void client_print_fn(const struct client_flags *flags,
+                             const struct holdfast_result *result);
+/* Prints a result, frees it, and returns the exit status.  A failure goes to client_fail.  A
+ * success is printed as the raw response with --output=json, and otherwise by `print`, which may be
+ * NULL. */
+int client_show(struct session *session, struct holdfast_result *result, client_print_fn *print);
+/* Like client_show, but `print` gets the parsed JSON of the response. */
+int client_show_parsed(struct session *session, struct holdfast_result *result,
+                       void (*print)(cJSON *json));
+/* Sends a GET for `path`, and prints the response as client_show_parsed does.  Returns the exit
+ * status. */
+int client_show_document(struct session *session, const char *path, void (*print)(cJSON *json));
+
+/* Prints the body of the response unchanged, and ends it with a newline if it has none. */
+void client_print_json(const struct holdfast_result *result);
+/* Fetches a list of keys or a history page after page, up to --limit.  With --output=json, it also
+ * prints the pages as one JSON document while they arrive, so only one page is in memory. */
+struct pager {
+    /* The caller sets either `range` to list keys, or `history` to list changes. */
+    struct holdfast_range *range;
+    struct holdfast_history *history;
+    /* The last page that was fetched successfully, or NULL.  The caller frees it at the end. */
+    struct holdfast_result *page;
+    uint64_t count;
+    /* The revision of the first page.  The output includes all writes up to that revision. +
+     * bool in_document, has_items;| Whether the JSON document has been opened on standard output,
+     * and whether its array has an item yet. */
+    uint64_t revision;
+    bool in_document, has_items;
+    int status;
+};
+/* Fetches the next page into `pager->page`.  Returns false when there are no more pages.  After an
+ * error, it prints the error, stores the exit status in `pager->status`, and returns false too. */
+bool pager_next(struct session *session, struct pager *pager);
+/* Closes the array of the JSON document, and prints members such as "count" and "revision".  The
+ * caller may add members, and prints the closing brace. */
+void pager_print_end(const struct pager *pager);
+/* Prints bytes so that they are safe on a terminal.  Control characters and invalid UTF-8 become
+ * escapes such as \n, \t and \x1b.  If `percent` is true, the bytes are percent-encoded instead. */
+void client_print_bytes(struct holdfast_bytes bytes, bool percent);
+/* Turns the argument `text` into a key.  If `percent` is true, it decodes `text` in place.  Prints
+ * an error and returns false if the percent-encoding is invalid. */
+bool client_key(char *text, bool percent, struct holdfast_bytes *key);
+/* Reads the rest of `file`, and returns it with a final NUL.  The caller frees it.  If reading
+ * fails or the file has more than `max` bytes, prints an error that mentions `name`, and returns
+ * NULL. */
+char *client_read_all(FILE *file, const char *name, size_t max, size_t *size);
+
+enum { TABLE_COLUMNS_MAX = 16, TABLE_CELL_MAX = 300 };
+struct table {
+    size_t columns, rows;
+    char (*cells)[TABLE_COLUMNS_MAX][TABLE_CELL_MAX];
+};
+/* Appends a row.  `texts` has one string for each column, and an empty string is shown as "-". */
+void table_add(struct table *table, const char *const *texts);
+/* Prints the table in aligned columns, and frees its rows.  The first row is the heading. */
+void table_print(struct table *table);
+
+/* Formats the member `name` of a JSON object for a table cell, and returns `out`.  An absent or
+ * null member gives "".  The strings of an array are joined with commas, and a number whose name
+ * ends in _ms becomes a duration such as "15s".
+ *
+ * The macro CELL supplies a buffer that lives until the end of the enclosing block. */
+const char *client_cell(const cJSON *object, const char *name, char out[TABLE_CELL_MAX]);
+#define CELL(object, name) client_cell(object, name, (char[TABLE_CELL_MAX]){ 0 })
+/* Prints the JSON array `rows` as a table, with one line for each object.  Column i has the heading
+ * `headings[i]`, and shows the member `names[i]`. */
+void client_print_rows(const cJSON *rows, size_t columns, const char *const *headings,
+                       const char *const *names);
+
+#endif

@@ -1,0 +1,33 @@
+/* fork.h - keeps the library usable in the child of a fork(2), and harmless to the parent. */
+#ifndef CLIENT_FORK_H
+#define CLIENT_FORK_H
+
+#include "outgoing_request.h"
+
+#include <holdfast/client.h>
+
+#include <curl/curl.h>
+
+/* Registers the pthread_atfork handlers.  Call it once per process.  Returns false if memory ran
+ * out. */
+bool fork_init(void);
+void fork_add_handle(struct holdfast *db);
+void fork_remove_handle(struct holdfast *db);
+/* Between fork_block and fork_allow, a fork(2) by another thread has to wait.  Put them around each
+ * use of libcurl that may touch TLS or a socket.  The pairs must not nest.  Between them, the
+ * thread must neither wait nor call the application. */
+void fork_block(void);
+void fork_allow(void);
+/* Runs a transfer like curl_easy_perform, but lets other threads fork while it waits for the
+ * network.  `cancel` may be NULL. */
+CURLcode fork_perform(CURLM *multi, CURL *curl, const struct cancel *cancel);
+/* Returns a counter that increases in the child at each fork.  An object stores the value when it
+ * is created, and fork_is_inherited later tells whether the object comes from the parent. */
+unsigned fork_generation(void);
+
+static inline bool fork_is_inherited(unsigned generation)
+{
+    return generation != fork_generation();
+}
+
+#endif

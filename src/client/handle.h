@@ -1,0 +1,51 @@
+/* handle.h - the state behind the public `struct holdfast`, and its pool of connections. */
+#ifndef CLIENT_HANDLE_H
+#define CLIENT_HANDLE_H
+
+#include "curl_handles.h"
+#include "nodes.h"
+
+#include <pthread.h>
+
+enum {
+    TOKEN_MAX = 1024,
+    OWN_KEY_SIZE = 32, /* The length of the idempotency keys that the library generates. */
+    /* At most this many idempotency keys of finished writes wait until a later write tells the
+     * cluster to forget them.  Further keys are left to expire in the cluster. */
+    DONE_MAX = 256,
+};
+
+struct holdfast {
+    /* Protects the members from `nodes` to `n_done`.  It is never held during a request. */
+    pthread_mutex_t lock;
+    struct nodes nodes;
+    struct connection *idle;
+    uint32_t n_idle;
+    /* When the list of members is next refreshed.  It is 0 until the first call has succeeded, and
+     * no refresh happens before that. */
+    uint64_t learn_at_ms;
+    /* The token for the Authorization header, or "" if there is none. +    char done[DONE_MAX]| The
+     * idempotency keys of finished writes.  Later writes send them in the Idempotency-Done header,
+     * so that the cluster can forget them. */
+    char token[TOKEN_MAX + 1];
+    char done[DONE_MAX][OWN_KEY_SIZE + 1];
+    uint32_t n_done;
+
+    /* fork.c links all open handles through this pointer, under a lock of its own. */
+    struct holdfast *next;
+
+    /* The remaining members do not change after holdfast_open, and need no lock. */
+    uint32_t timeout_ms;
+    bool keyless; /* True if the application passed HOLDFAST_NO_IDEMPOTENCY_KEYS. */
+    size_t answer_max;
+    char *user_agent;
+    char *cacert, *cert, *key; /* The paths of the TLS files.  Each is NULL if it was not given. */
+};
+
+/* Takes an idle connection from the handle's pool, or creates one.  Returns NULL if memory ran
+ * out. */
+struct connection *connection_take(struct holdfast *db);
+/* Puts the connection back into the handle's pool, or frees it if the pool is full. */
+void connection_return(struct holdfast *db, struct connection *connection);
+
+#endif

@@ -1,0 +1,45 @@
+/* idempotency.h - the idempotency key of one call, which makes it safe to send a write
+ * again. */
+#ifndef CLIENT_IDEMPOTENCY_H
+#define CLIENT_IDEMPOTENCY_H
+
+#include "handle.h"
+#include "outgoing_request.h"
+
+#include <holdfast/client.h>
+
+enum { DONE_PER_WRITE = 16 };
+
+struct write_key {
+    /* The Idempotency-Key header, or "" if the request is sent without one. */
+    char key[HOLDFAST_IDEMPOTENCY_KEY_MAX + 1];
+    /* The Idempotency-Done header: the keys of earlier, finished writes, which the cluster may now
+     * forget. */
+    char done[DONE_PER_WRITE * (OWN_KEY_SIZE + 1)];
+    /* The handle's token when the call began.  The cluster stores idempotency keys per identity, so
+     * all attempts must use this token even if the application replaces it meanwhile. +    uint32_t
+     * window_s;| For how long the cluster is asked to remember the key. */
+    char token[TOKEN_MAX + 1];
+    uint32_t window_s;
+    bool own; /* True if the library generated the key, and false if the application supplied it. */
+    /* True if an earlier attempt of this call may have been applied, or may still be. */
+    bool outcome_unknown;
+};
+
+/* Chooses the idempotency key for a call, and stores it in *out, which must be zeroed.  `given` is
+ * the application's own key, or NULL.  Returns NULL on success, or a message that says why `given`
+ * is refused. */
+const char *idempotency_begin(struct holdfast *db, const struct request *request, const char *given,
+                              uint32_t timeout_ms, struct write_key *out);
+/* What the retry loop does after an attempt: follow its own rules (KEY_UNDECIDED), repeat the write
+ * with the same idempotency key (KEY_SEND_AGAIN), or repeat it without a key because the cluster
+ * cannot store more keys (KEY_SEND_WITHOUT). */
+enum write_key_next { KEY_UNDECIDED, KEY_SEND_AGAIN, KEY_SEND_WITHOUT };
+/* Call this after each attempt, with the attempt's result in `r`. */
+enum write_key_next idempotency_next_step(struct write_key *key, const struct holdfast_result *r);
+/* Call this when the call ends.  It sets `r->outcome` to HOLDFAST_UNKNOWN if an earlier attempt may
+ * have been applied and the last response does not settle that.  If the key is no longer needed, a
+ * later write will tell the cluster to forget it. */
+void idempotency_end(struct holdfast *db, struct write_key *key, struct holdfast_result *r);
+
+#endif

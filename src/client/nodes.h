@@ -1,0 +1,84 @@
+/* nodes.h - the nodes that a handle knows, which of them leads, and which to ask next.
+ *
+ * A caller of a function that takes `struct nodes` holds the handle's lock, unless the function
+ * reads only members that never change. */
+#ifndef CLIENT_NODES_H
+#define CLIENT_NODES_H
+
+#include <holdfast/client.h>
+
+enum {
+    /* After a node has served a request, it counts as ready for this long, and gets requests
+     * without a GET /readyz first. */
+    READY_MS = 2000,
+};
+
+struct known_node {
+    uint64_t id; /* Counts up in the order in which the nodes became known.  0 marks a free slot. */
+    char url[HOLDFAST_URL_MAX];
+    /* Until this time of monotonic_ms(), the node is tried last, because it has failed. +
+     * uint64_t ready_until_ms;| Until this time, the node gets requests without a readiness check
+     * first. */
+    uint64_t avoid_until_ms;
+    uint64_t ready_until_ms;
+};
+
+struct nodes {
+    /* The first `n_endpoints` slots hold the nodes that were passed to holdfast_open.  The others
+     * hold members that the handle has learned from responses. */
+    struct known_node slots[HOLDFAST_NODES_MAX];
+    uint32_t n_endpoints;
+    uint64_t next_id;
+    uint64_t preferred;            /* The id of the node that answered most recently. */
+    char leader[HOLDFAST_URL_MAX]; /* The leader's base URL, or "" if the leader is not known. */
+    bool only_endpoints;
+    /* True if requests carry a token that must not cross the network in plain text.  Plain HTTP is
+     * then allowed only to this machine. */
+    bool protect_token;
+};
+
+/* Parses one entry of a list of endpoints, and writes it to `out` as "scheme://host:port".
+ * `before` is the result for the previous entry, or "" for the first.  It supplies the scheme, and
+ * the host of a bare port such as "8002".  Returns false, with a message in `why`, if the entry is
+ * invalid. */
+bool url_parse(const char *text, size_t size, const char *before, char out[HOLDFAST_URL_MAX],
+               char why[HOLDFAST_MESSAGE_MAX]);
+bool url_is_https(const char *url);
+/* Fills `nodes` from the list of endpoints.  If `tls` is true, the default scheme is https.  The
+ * caller has already set the two flags in `nodes`.  Returns false with a message in `why`. */
+bool nodes_init(struct nodes *nodes, const char *endpoints, bool tls,
+                char why[HOLDFAST_MESSAGE_MAX]);
+/* Returns false, with a message in `why`, if a request to `url` would send the token to another
+ * machine in plain text. */
+bool nodes_may_send(const struct nodes *nodes, const char *url, char why[HOLDFAST_MESSAGE_MAX]);
+/* Checks the URL `text`, which came in a response of the node `from` and is therefore not trusted.
+ * If requests may go there, writes it to `out` as "scheme://host:port" and returns true. */
+bool nodes_accept(const struct nodes *nodes, const char *from, const char *text,
+                  char out[HOLDFAST_URL_MAX]);
+/* Adds a member to the known nodes.  `url` must have passed nodes_accept. */
+void nodes_learn(struct nodes *nodes, const char *url);
+void nodes_set_leader(struct nodes *nodes, const char *url);
+/* Records that the node has answered, so that it is preferred from now on.  `ready` is true if the
+ * response also shows that the node can serve requests. */
+void nodes_on_response(struct nodes *nodes, const char *url, bool ready, uint64_t now_ms);
+/* Records that the node failed or was not ready.  It is then tried last for a while, and no longer
+ * counts as the leader. */
+void nodes_on_failure(struct nodes *nodes, const char *url, uint64_t now_ms);
+
+/* A round is one pass of a call over all known nodes.  This struct lists the nodes that the current
+ * round has asked, so that none is asked twice. */
+struct round {
+    char asked[HOLDFAST_NODES_MAX + 1][HOLDFAST_URL_MAX];
+    uint32_t n_asked;
+};
+void round_add(struct round *round, const char *url);
+/* Writes to `out` the URL of the best node that `round` has not asked yet.  Returns false if the
+ * round has asked all nodes. */
+bool nodes_pick(const struct nodes *nodes, const struct round *round, bool leader_first,
+                uint64_t now_ms, char out[HOLDFAST_URL_MAX]);
+uint32_t nodes_count(const struct nodes *nodes);
+/* Returns true if the node has served a request so recently that it needs no readiness check (GET
+ * /readyz) before the next one. */
+bool nodes_is_ready(const struct nodes *nodes, const char *url, uint64_t now_ms);
+
+#endif

@@ -1,0 +1,67 @@
+/* outgoing_request.h - describes an HTTP request, and how it may be retried.  The public
+ * functions build a `struct request`, retry.c chooses the nodes, and exchange.c sends it. */
+#ifndef CLIENT_OUTGOING_REQUEST_H
+#define CLIENT_OUTGOING_REQUEST_H
+
+#include <holdfast/client.h>
+
+struct write_key;
+
+/* Lets the application cancel a request that waits at a node, which today is only the request for a
+ * lock.  `wanted` is polled, and returns true once the request should be cancelled. */
+struct cancel {
+    bool (*wanted)(void *arg);
+    void *arg;
+    /* A cancelled request may still be queued at a node.  To remove it from the queue, the request
+     * is sent once more with this path and query, which does not wait. */
+    const char *target;
+};
+
+struct request {
+    const char *method;
+    const char *target; /* The path and the query, already percent-encoded. */
+    /* NULL if the request has no body.  A POST is then sent with an empty body. */
+    const char *content_type;
+    struct holdfast_bytes body;
+    /* True if the request changes data.  Once it may have arrived, it must not be sent again
+     * without an idempotency key. */
+    bool is_write;
+    /* True if the path accepts the parameter ?timeout=, by which we pass on our deadline. */
+    bool takes_timeout;
+    /* True if the caller wants the response as it is.  It need not be JSON, and an error response
+     * is returned instead of being retried on another node. */
+    bool is_document;
+    bool wants_leader;
+    bool any_node;  /* True if even a node without a leader can serve the request. */
+    bool is_stream; /* True if the request must not be retried once `sink` has received data. */
+    /* If not NULL, the body of a 200 response is passed to these callbacks instead of being kept in
+     * memory. */
+    const struct holdfast_sink *sink;
+    /* The idempotency key to send, or NULL.  retry.c sets it for each attempt. */
+    const struct write_key *key;
+    const struct cancel *cancel; /* NULL if the request cannot be cancelled. */
+    /* Called with the last error whenever all nodes have failed and are about to be tried again.
+     * May be NULL. */
+    void (*retrying)(void *arg, const char *why);
+    void *retrying_arg;
+};
+
+/* Returns a request that changes data.  It goes to the leader first, because a follower would have
+ * to forward it. */
+static inline struct request request_write(const char *method, const char *content_type,
+                                           struct holdfast_bytes body)
+{
+    return (struct request){ .method = method,
+                             .content_type = content_type,
+                             .body = body,
+                             .is_write = true,
+                             .takes_timeout = true,
+                             .wants_leader = true };
+}
+
+static inline bool request_is_cancelled(const struct request *request)
+{
+    return request->cancel != NULL && request->cancel->wanted(request->cancel->arg);
+}
+
+#endif

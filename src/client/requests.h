@@ -1,0 +1,21 @@
+/* requests.h - the helpers with which the public functions run their requests. */
+#ifndef CLIENT_REQUESTS_H
+#define CLIENT_REQUESTS_H
+
+#include "buffer.h"
+#include "outgoing_request.h"
+#include "response_parser.h"
+
+#include <holdfast/client.h>
+
+/* Returns a complete copy of the application's `call`, which may be NULL, or shorter because it was
+ * compiled against an older header.  Missing members get their defaults. */
+struct holdfast_call request_read_call(const struct holdfast_call *call);
+/* Runs the request with the path and query in `target`, and parses the response as `kind`.  Frees
+ * the buffers `target` and `body`.  `body` is the buffer that `request.body` points into, or
+ * NULL. */
+struct holdfast_result *request_run(struct holdfast *db, struct request request,
+                                    struct buffer *target, struct buffer *body,
+                                    const struct holdfast_call *call, enum response_kind kind);
+
+#endif

@@ -1,0 +1,49 @@
+/* response_parser.h - parses the JSON of responses into results. */
+#ifndef CLIENT_RESPONSE_PARSER_H
+#define CLIENT_RESPONSE_PARSER_H
+
+#include "buffer.h"
+#include "result_memory.h"
+
+#include <holdfast/client.h>
+
+#include <cjson/cJSON.h>
+
+/* The "type" of each enum holdfast_op_type in the JSON of a batch. */
+extern const char *const op_type_names[];
+struct cJSON;
+/* Parses a response body.  Returns NULL unless the body is exactly one JSON object.  The caller
+ * frees the tree with cJSON_Delete. */
+struct cJSON *response_parse(const struct buffer *body);
+/* Reads the member "key" or "key_b64" of `json` into *out, whose bytes `result` owns.  Returns
+ * false if the key is missing or empty. */
+bool response_read_key(struct result *result, const struct cJSON *json, struct holdfast_bytes *out);
+/* Returns true if `json` is a node's error for a plain HTTP request to its TLS port.  The node has
+ * not processed such a request. */
+bool response_requires_tls(const struct cJSON *json);
+/* Fills `result` from a node's error response, and sets *retryable if the node allows a retry.
+ * Returns false if `json` is not an error in Holdfast's format. */
+bool response_read_error(struct result *result, const struct cJSON *json, bool *retryable);
+/* Reads the "events" of one line of a watch response into `change`.  `result` owns their memory.
+ * Returns false if they are malformed, or if memory ran out. */
+bool response_read_events(struct result *result, const struct cJSON *json,
+                          struct holdfast_change *change);
+/* Tells response_fill which JSON members to expect.  RESPONSE_DOCUMENT leaves the body unparsed. */
+enum response_kind {
+    RESPONSE_DOCUMENT,
+    RESPONSE_GET,
+    RESPONSE_PUT,
+    RESPONSE_DELETE,
+    RESPONSE_LIST,
+    RESPONSE_HISTORY,
+    RESPONSE_COMPACT,
+    RESPONSE_REVERT,
+    RESPONSE_BATCH,
+    RESPONSE_STATUS,
+    RESPONSE_INFO,
+};
+/* Fills the members of a successful result from its JSON body.  If a required member is missing or
+ * malformed, the result's error becomes HOLDFAST_BROKEN_ANSWER. */
+void response_fill(struct result *result, enum response_kind kind);
+
+#endif

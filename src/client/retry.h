@@ -1,0 +1,20 @@
+/* retry.h - tries a request on one node after another, until it succeeds or must be given
+ * up. */
+#ifndef CLIENT_RETRY_H
+#define CLIENT_RETRY_H
+
+#include "outgoing_request.h"
+#include "result_memory.h"
+
+#include <holdfast/client.h>
+
+/* Sends the request, with retries, and fills the members that every result has, such as `error`,
+ * `outcome`, `message` and `json`.  `error` is HOLDFAST_OK only after a 2xx response that looks
+ * like Holdfast's. */
+void call_run(struct holdfast *db, const struct request *request, const struct holdfast_call *call,
+              struct result *result);
+/* Adds the members in `info`, a parsed response of GET /cluster/info, to the nodes that the handle
+ * knows. */
+void learn_members(struct holdfast *db, struct result *info);
+
+#endif

@@ -1,0 +1,25 @@
+/* tls_errors.h - checks and applies a handle's credentials, and explains why TLS has failed. */
+#ifndef CLIENT_TLS_ERRORS_H
+#define CLIENT_TLS_ERRORS_H
+
+#include "exchange.h"
+
+#include <holdfast/client.h>
+
+#include <curl/curl.h>
+
+/* Returns true if the token has at most TOKEN_MAX characters, all of them visible ASCII.  The token
+ * goes into an HTTP header, where a line break would start another header. */
+bool token_is_valid(const char *token);
+/* Returns false, with a message in `why`, if one of the handle's TLS files cannot be read, or if
+ * only one of the certificate and its key was given. */
+bool tls_files_readable(const struct holdfast *db, char why[HOLDFAST_MESSAGE_MAX]);
+void tls_set_curl_options(CURL *curl, const struct holdfast *db);
+/* Writes to `out->error` and `out->hint` that the node was addressed by http:// but expects TLS. */
+void tls_explain_required(const char *node, struct exchange *out);
+/* Returns true if the failed exchange, which libcurl ended with `code`, failed because of TLS.  The
+ * node has then applied nothing, and `out->error` and `out->hint` explain the failure. */
+bool tls_explain_failure(const struct holdfast *db, const char *node, CURLcode code,
+                         struct exchange *out);
+
+#endif
