@@ -192,8 +192,8 @@ static void print_kv(const struct client_flags *flags, const struct holdfast_kv 
     }
 }
 
-/* Prints one line for each key and each prefix of a page.  They arrive in two sorted arrays, which
- * are merged here into one order. */
+/* Prints one line for each key of a page, and for each prefix that stands for deeper keys in a list
+ * with --delimiter.  Keys and prefixes arrive in two sorted arrays, which are merged here. */
 static void print_lines(const struct client_flags *flags, const struct holdfast_result *page)
 {
     size_t next_key = 0, next_prefix = 0;
@@ -213,8 +213,9 @@ static void print_lines(const struct client_flags *flags, const struct holdfast_
     }
 }
 
-/* Collects the page's prefixes, because the JSON output prints them only after the keys of all
- * pages.  arrays[0] gets the text prefixes, and arrays[1] those that need base64. */
+/* Collects the prefixes that a list with --delimiter returns in place of deeper keys.  The JSON
+ * output prints them only after the keys of all pages.  arrays[0] gets those that are text, and
+ * arrays[1] those that need base64. */
 static void keep_prefixes(struct json arrays[2], const struct holdfast_result *page)
 {
     for (size_t i = 0; i < page->n_prefixes; i++) {

@@ -198,8 +198,8 @@ static bool print_token(const struct lock *lock)
 enum { DEPTH_MAX = 1024, INHERITED_MAX = 64, FOUND_MAX = 32768 };
 
 /* The children that this process had before it started the command, and which must not be
- * signalled.  A shell can leave such children across exec, for example the tee of `> >(tee
- * log)`. */
+ * signalled.  A shell that execs us can leave such children, for example the tee process
+ * in `holdfast lock NAME -- COMMAND > >(tee log)`. */
 static pid_t inherited[INHERITED_MAX];
 static size_t n_inherited;
 

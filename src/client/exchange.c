@@ -353,8 +353,8 @@ void exchange_run(struct holdfast *db, struct connection *connection, const stru
     if (request->takes_timeout)
         buffer_format(&url, "%ctimeout=%ums", strchr(request->target, '?') == NULL ? '?' : '&',
                       node_ms);
-    /* Only writes have an idempotency key, and each write got ?timeout= above.  So the query has
-     * begun, and `&` is right. */
+    /* This parameter can begin with `&`, because a request with an idempotency key is a write, and
+     * each write has already got ?timeout= above. */
     if (request->key != NULL)
         buffer_format(&url, "&idempotency_window=%us", request->key->window_s);
     if (headers != NULL && !url.failed && set_options(curl, request, url.data, headers, &sending)) {

@@ -72,8 +72,9 @@ struct round {
     uint32_t n_asked;
 };
 void round_add(struct round *round, const char *url);
-/* Writes to `out` the URL of the best node that `round` has not asked yet.  Returns false if the
- * round has asked all nodes. */
+/* Writes to `out` the URL of the next node that this pass over the nodes has not asked yet, or
+ * returns false if there is none.  The leader comes first if `leader_first` is true, then the node
+ * that answered last.  Nodes that failed recently come last. */
 bool nodes_pick(const struct nodes *nodes, const struct round *round, bool leader_first,
                 uint64_t now_ms, char out[HOLDFAST_URL_MAX]);
 uint32_t nodes_count(const struct nodes *nodes);

@@ -262,7 +262,8 @@ static enum verdict handle_response(struct call *call, const char *node, struct 
     return verdict;
 }
 
-/* Returns true if the call has no other node to fall back on. */
+/* Returns true if the call has no other node to fall back on, because the application named one
+ * node or the handle knows only one. */
 static bool has_single_node(struct call *call)
 {
     pthread_mutex_lock(&call->db->lock);
@@ -433,7 +434,7 @@ static bool choose_node(struct call *call, char node[HOLDFAST_URL_MAX])
         return true;
     }
     /* An overloaded node has asked for a pause.  Wait before any further attempt, because the other
-     * nodes would only forward the request to the same leader. */
+     * nodes would only forward a write to the same leader. */
     if (call->wait_ms > 0 && !back_off(call))
         return false;
     for (;;) {

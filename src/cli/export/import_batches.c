@@ -32,7 +32,7 @@ enum {
     /* Each key takes two of a transaction's slots: one for its write, and one for its
      * comparison. */
     BATCH_KEYS = BATCH_OPS_ORDINARY / 2,
-    /* A batch of this size is below every allowed value of a node's --max-request-size. */
+    /* A batch of this size is accepted even with the smallest --max-request-size. */
     BATCH_BYTES = 512 * 1024,
     /* The most leases in one batch.  They are granted one by one before the batch is sent, and the
      * first must not expire meanwhile. */
