@@ -57,10 +57,10 @@ struct pager {
     /* The last page that was fetched successfully, or NULL.  The caller frees it at the end. */
     struct holdfast_result *page;
     uint64_t count;
-    /* The revision of the first page.  The output includes all writes up to that revision. +
-     * bool in_document, has_items;| Whether the JSON document has been opened on standard output,
-     * and whether its array has an item yet. */
+    /* The revision of the first page.  The output includes all writes up to that revision. */
     uint64_t revision;
+    /* Whether the JSON document has been opened on standard output, and whether its array has an
+     * item yet. */
     bool in_document, has_items;
     int status;
 };

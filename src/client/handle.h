@@ -24,10 +24,10 @@ struct holdfast {
     /* When the list of members is next refreshed.  It is 0 until the first call has succeeded, and
      * no refresh happens before that. */
     uint64_t learn_at_ms;
-    /* The token for the Authorization header, or "" if there is none. +    char done[DONE_MAX]| The
-     * idempotency keys of finished writes.  Later writes send them in the Idempotency-Done header,
-     * so that the cluster can forget them. */
+    /* The token for the Authorization header, or "" if there is none. */
     char token[TOKEN_MAX + 1];
+    /* The idempotency keys of finished writes.  Later writes send them in the Idempotency-Done
+     * header, so that the cluster can forget them. */
     char done[DONE_MAX][OWN_KEY_SIZE + 1];
     uint32_t n_done;
 

@@ -17,10 +17,9 @@ struct write_key {
      * forget. */
     char done[DONE_PER_WRITE * (OWN_KEY_SIZE + 1)];
     /* The handle's token when the call began.  The cluster stores idempotency keys per identity, so
-     * all attempts must use this token even if the application replaces it meanwhile. +    uint32_t
-     * window_s;| For how long the cluster is asked to remember the key. */
+     * all attempts must use this token even if the application replaces it meanwhile. */
     char token[TOKEN_MAX + 1];
-    uint32_t window_s;
+    uint32_t window_s; /* For how long the cluster is asked to remember the idempotency key. */
     bool own; /* True if the library generated the key, and false if the application supplied it. */
     /* True if an earlier attempt of this call may have been applied, or may still be. */
     bool outcome_unknown;

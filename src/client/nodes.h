@@ -16,10 +16,9 @@ enum {
 struct known_node {
     uint64_t id; /* Counts up in the order in which the nodes became known.  0 marks a free slot. */
     char url[HOLDFAST_URL_MAX];
-    /* Until this time of monotonic_ms(), the node is tried last, because it has failed. +
-     * uint64_t ready_until_ms;| Until this time, the node gets requests without a readiness check
-     * first. */
+    /* Until this time of monotonic_ms(), the node is tried last, because it has failed. */
     uint64_t avoid_until_ms;
+    /* Until this time, the node gets requests without a readiness check (GET /readyz) first. */
     uint64_t ready_until_ms;
 };
 

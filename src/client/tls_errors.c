@@ -58,7 +58,8 @@ void tls_set_curl_options(CURL *curl, const struct holdfast *db)
          * in addition to `cacert`. */
         curl_easy_setopt(curl, CURLOPT_CAPATH, NULL);
 #if LIBCURL_VERSION_NUM >= 0x075700
-        curl_easy_setopt(curl, CURLOPT_CA_CACHE_TIMEOUT, 0L /* - +        curl_easy_setopt(curl, CURLOPT_CA_CACHE_TIMEOUT| Do not cache the authorities, because the file may be replaced while the program runs. */);
+        /* Do not cache the authorities, because the file may be replaced while the program runs. */
+        curl_easy_setopt(curl, CURLOPT_CA_CACHE_TIMEOUT, 0L);
 #endif
     }
     if (db->cert != NULL) {

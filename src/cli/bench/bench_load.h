@@ -37,11 +37,11 @@ struct bench_result {
     /* With --rate, the number of requests that were due but were never sent, because all clients
      * were busy. */
     uint64_t unsent;
+    /* The failed requests, grouped by outcome and error.  Each group has a count, and the result of
+     * its first failure. */
     struct {
         uint64_t requests;
         struct holdfast_result *first;
-        /* - +    struct {| The failed requests, grouped by outcome and error.  Each group has a
-         * count, and the result of its first failure. */
     } failures[BENCH_FAILURES_MAX];
     size_t n_failures;
 };

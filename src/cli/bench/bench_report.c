@@ -64,10 +64,8 @@ void bench_print_leftover_keys(FILE *out, const struct bench *bench)
 {
     const unsigned char *p = bench->prefix.data;
     char text[3 * HOLDFAST_KEY_MAX + 1] = "";
-    for (size_t i = 0, n = 0; i < bench->prefix.size;
-         /* - +    char text[3 * HOLDFAST_KEY_MAX + 1]| Percent-encode the prefix, so that the
-          * command is safe to paste into a shell. */
-         i++) {
+    /* Percent-encode the prefix, so that the printed command is safe to paste into a shell. */
+    for (size_t i = 0, n = 0; i < bench->prefix.size; i++) {
         bool plain = isalnum(p[i]) || (p[i] != '\0' && strchr("/._-:", p[i]) != NULL);
         n += (size_t)sprintf(text + n, plain ? "%c" : "%%%02X", p[i]);
     }
