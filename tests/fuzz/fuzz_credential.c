@@ -7,6 +7,7 @@
 #include "src/admission/credential.h"
 #include "tests/fuzz/fuzz.h"
 
+#include <holdfast/admission.h>
 #include <holdfast/values.h>
 #include <holdfast/wire.h>
 

@@ -2,6 +2,7 @@
  *
  * What is accepted survives both encodings unchanged, and a transaction that compiles is a valid
  * command. */
+#include "src/api/etcd/message.h"
 #include "src/api/etcd/txn_compiler.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -1,6 +1,7 @@
 /* fuzz_options.c - a configuration file, and each of its values.
  *
  * What is accepted is within bounds; what is refused is refused with a sentence. */
+#include <holdfast/log.h>
 #include <holdfast/options.h>
 #include "tests/fuzz/fuzz.h"
 

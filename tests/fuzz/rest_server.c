@@ -5,6 +5,7 @@
 #include "tests/fuzz/pipe.h"
 #include "tests/fuzz/rest_server.h"
 
+#include <holdfast/http.h>
 #include <holdfast/log.h>
 #include <holdfast/api.h>
 

@@ -3,6 +3,8 @@
 #include "tests/fuzz/fuzz.h"
 #include "tests/unit/test_wire_support.h"
 
+#include <holdfast/cluster_version.h>
+
 #include <sys/stat.h>
 
 static const char *top;

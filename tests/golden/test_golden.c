@@ -8,6 +8,8 @@
  * a released version must never be removed. */
 #include "golden_run.h"
 
+#include <holdfast/cluster_version.h>
+
 #include <unistd.h>
 
 enum { FILE_MAX = 64 * 1024 };

@@ -4,6 +4,7 @@
 #include "tests/support/rest.h"
 #include "tests/support/secure_socket.h"
 
+#include <holdfast/http.h>
 #include <holdfast/limits.h>
 
 #include <check.h>

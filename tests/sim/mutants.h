@@ -4,6 +4,8 @@
 
 #include "tests/sim/sim.h"
 
+#include <holdfast/cluster_version.h> /* Planted code uses it in files that do not include it. */
+
 #include <string.h>
 
 extern const char *mutant_on; /* NULL: none */

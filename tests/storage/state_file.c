@@ -4,6 +4,7 @@
 #include "src/storage/lmdb/lmdb_txn.h"
 #include "src/storage/lmdb_internals/page_format.h"
 #include "src/storage/lmdb/state_env.h"
+#include "src/storage/lmdb_internals/reader_table.h"
 
 #include <stdio.h>
 

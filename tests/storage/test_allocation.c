@@ -2,7 +2,9 @@
  * job that does not fit waits.  The tests with a file system of their own need root. */
 #include "harness.h"
 #include "src/storage/lmdb/committer.h"
+#include "src/storage/lmdb/loop_reader.h"
 #include "src/storage/lmdb_internals/lmdb_private.h"
+#include "src/storage/lmdb_internals/reader_table.h"
 
 #include <holdfast/readonly.h>
 

@@ -2,6 +2,7 @@
  * file. */
 #include "harness.h"
 
+#include <holdfast/formats.h>
 #include <holdfast/readonly.h>
 
 #include <stdio.h>

@@ -3,6 +3,7 @@
 #include "tests/support/cluster.h"
 #include "memory_faults.h"
 
+#include <holdfast/cluster_version.h>
 #include <holdfast/panic.h>
 
 #include <stdio.h>

@@ -2,6 +2,7 @@
  * those observed in real traffic, and sometimes extreme. */
 #include "tests/support/hostile_peer.h"
 
+#include <holdfast/cluster_version.h>
 #include <holdfast/panic.h>
 
 #include <stdio.h>

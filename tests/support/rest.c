@@ -4,6 +4,7 @@
 #include "secure_socket.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/http.h>
 #include <holdfast/panic.h>
 
 #include <arpa/inet.h>

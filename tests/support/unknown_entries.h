@@ -2,6 +2,7 @@
 #ifndef HOLDFAST_TESTS_UNKNOWN_ENTRIES_H
 #define HOLDFAST_TESTS_UNKNOWN_ENTRIES_H
 
+#include <holdfast/cluster_version.h>
 #include <holdfast/wire.h>
 
 enum { UNKNOWN_COMMANDS = 7, UNKNOWN_ENTRIES = UNKNOWN_COMMANDS + 5 };

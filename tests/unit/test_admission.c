@@ -2,6 +2,7 @@
 #include "src/admission/credential.h"
 #include "src/admission/rate_limiter.h"
 
+#include <holdfast/admission.h>
 #include <holdfast/base64.h>
 #include <holdfast/values.h>
 

@@ -1,6 +1,9 @@
 /* test_inspect.c - entries, items, bytes, times and sizes as inspect prints them. */
 #include "src/tools/inspect/inspect.h"
 
+#include <holdfast/cluster_version.h>
+#include <holdfast/text.h>
+
 #include <check.h>
 #include <stdlib.h>
 

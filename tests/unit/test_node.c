@@ -3,6 +3,7 @@
 #include "src/storage/memory/memory_disk.h"
 #include "tests/support/cluster.h"
 
+#include <holdfast/cluster_version.h>
 #include <holdfast/log.h>
 
 #include <check.h>

@@ -5,6 +5,8 @@
 #include "test_statemachine_support.h"
 #include "tests/support/memory_faults.h"
 
+#include <holdfast/cluster_version.h>
+
 /* The digest, after a full scan has confirmed it. */
 static uint64_t digest_of(struct machine *m)
 {

@@ -2,6 +2,8 @@
  * and how removed members are recorded. */
 #include "test_statemachine_support.h"
 
+#include <holdfast/cluster_version.h>
+
 static struct configuration simple(const raft_id *voters, uint32_t n)
 {
     struct configuration configuration = { .members = { .n = n, .version = CLUSTER_VERSION_FIRST } };

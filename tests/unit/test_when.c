@@ -2,6 +2,7 @@
 #include "test_statemachine_support.h"
 
 #include <holdfast/text.h>
+#include <holdfast/values.h>
 
 static void expect_when(const char *text, enum when_kind kind, uint64_t value)
 {

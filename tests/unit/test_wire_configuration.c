@@ -2,6 +2,8 @@
  * decoding, and what contradicts itself never reaches the core. */
 #include "test_wire_support.h"
 
+#include <holdfast/cluster_version.h>
+
 static struct configuration sample(void)
 {
     struct configuration sample = { 0 };

@@ -2,6 +2,8 @@
  * refused. */
 #include "test_wire_support.h"
 
+#include <holdfast/formats.h>
+
 static struct frame_scratch scratch;
 
 /* Decodes exactly one frame. */

@@ -1,5 +1,6 @@
 /* next_release.c - linked into the program, makes it the next release: it supports one more cluster
  * version, and writes a key under "next/" with that version's command. */
+#include <holdfast/cluster_version.h>
 #include <holdfast/wire.h>
 
 struct blob *__real_command_encode_program(const struct kv_op *ops, uint32_t n);

@@ -8,6 +8,8 @@
 #include "tests/sim/real/real.h"
 #include "tests/support/memory_faults.h"
 
+#include <holdfast/cluster_version.h>
+
 #include <inttypes.h>
 
 enum scene { SCENE_LOST, SCENE_SUDDEN, SCENE_PARTITION, SCENE_IN_PLACE, SCENE_ELSEWHERE, SCENE_OLDER, SCENE_UNRELATED, SCENES,

@@ -4,6 +4,8 @@
 #include "src/node/requests/writes.h"
 #include "tests/sim/real/real.h"
 
+#include <holdfast/cluster_version.h>
+
 #include <inttypes.h>
 #include <stdlib.h>
 
