@@ -56,9 +56,8 @@ struct api_config {
     /* The number of HTTP threads, up to HTTP_THREADS_MAX.  With 0, the node's own event loop serves
      * HTTP. */
     uint32_t http_threads;
-    /* The next four callbacks read clocks.  Any of the server's threads may call them. */
-    /* Must be the monotonic clock that the node uses, because the node checks request deadlines
-     * against it. */
+    /* Any of the server's threads may call these four clocks.  `now_ms` must be the monotonic clock
+     * that the node uses, because the node checks request deadlines against it. */
     uint64_t (*now_ms)(void *arg);
     uint64_t (*now_us)(void *arg); /* A monotonic clock, used only to measure latencies. */
     /* The wall clock, used only to issue and expire login tokens. */

@@ -198,9 +198,9 @@ static void record_token_validity(struct call *call)
         admission_renew_login(admission, &call->op.credential, call_wall_ms(call));
 }
 
-/* Marks the call's token as confirmed if this op has verified it against the latest state.  Later
- * ops of the call then need only the identity, so a long stream outlives its login token or a
- * change of password.
+/* Marks the call's token as confirmed if the node has just verified it against the latest state.
+ * The call's later requests to the node then need only the identity, so a long stream outlives its
+ * login token or a change of password.
  *
  * A read of the local state confirms nothing, because a lagging node may still have the old
  * password.  A watch confirms the token anyway, because watches must also start during an election.
@@ -230,7 +230,8 @@ static void record_overload(const struct op *op)
 static void on_returned(struct call *call)
 {
     call->submitted = false;
-    /* The call ended while the completed op was on its way back from the node's thread. */
+    /* call_end ran while the node's result was on its way back to this thread, so free the call
+     * now. */
     if (call->abandoned) {
         call_end(call);
         return;
@@ -349,7 +350,8 @@ struct op *call_prepare(struct call *call, enum op_type type)
         blob_unref(call->earlier_command);
         call->earlier_command = blob_ref(op->write.command);
     }
-    /* Only an op that has been submitted before has `done` set, and may own a result. */
+    /* `done` is set only if call->op has been submitted before.  A fresh call->op has no result to
+     * free. */
     if (op->done != NULL)
         op_clear(op);
     op->type = type;
@@ -567,7 +569,7 @@ const struct node_status *worker_node_status(struct worker *worker)
 
 const struct node_status *call_node(struct call *call)
 {
-    /* While the op is submitted, the node's thread may be writing to call->node. */
+    /* While call->op is submitted, the node's thread may be writing to call->node. */
     bool is_valid = call->has_node_status && !call->submitted;
     return is_valid ? &call->node : worker_node_status(call->worker);
 }

@@ -91,8 +91,8 @@ struct dialect {
 struct call {
     TAILQ_ENTRY(call) link;
     struct worker *worker;
-    /* The HTTP request.  NULL once the response has begun, and in a call that the server makes for
-     * itself. */
+    /* The HTTP request.  NULL once the response has begun.  Also NULL for background work that has
+     * no client, such as cleaning up after a lock. */
     struct http_request *http;
     const struct route *route;     /* NULL if no route matches the request. */
     const struct dialect *dialect; /* NULL for a REST request. */
@@ -123,11 +123,11 @@ struct call {
     /* True from the submission of `op` until its completion has reached the call's thread. */
     bool submitted;
     void (*finish)(struct call *call);
-    /* Set if the call ended while `op` was still submitted.  The op's completion then frees the
-     * call. */
+    /* Set if the call ended while the node was still working on `op`.  The call is then freed when
+     * the node has finished. */
     atomic_bool abandoned;
     bool hung_up; /* True if the client is known to have closed its connection. */
-    /* The node's status at the moment when it completed the call's last op. */
+    /* The node's status at the moment when it last completed `op`. */
     struct node_status node;
     bool has_node_status; /* True once `node` has been filled in. */
     void *ctx;            /* The handler's own state.  call_end passes it to free(). */
@@ -159,7 +159,7 @@ struct call {
     /* Identifies the client (its identity, or else its address) in rate limits and in the budgets
      * that clients share.  Valid only if `has_client` is set. */
     uint64_t client_key;
-    /* False for a request from another node, a health probe and a call of the server itself, which
+    /* False for a request from another node, a health probe and background work, which
      * count against no client's limits. */
     bool has_client;
     /* How much this call holds of each resource that clients share (client_budgets.h). */
@@ -228,30 +228,30 @@ static inline uint64_t call_now_us(const struct call *call)
 
 /* ---- Creating calls, and submitting their requests to the node */
 
-/* Creates a call for an HTTP request.  Pass NULL as `request` for a call that the server makes for
- * itself. */
+/* Creates a call for an HTTP request.  Pass NULL as `request` for background work that has no
+ * client. */
 struct call *call_new(struct worker *worker, struct http_request *request);
 /* Detaches the HTTP request from the call, so that the caller can send the response.  The call then
  * no longer counts as waiting for a response. */
 struct http_request *call_take_request(struct call *call);
-/* Frees the call.  If the node is still working on call->op, the call is freed when that op
- * completes, and `finish` does not run. */
+/* Frees the call.  If the node is still working on call->op, the call is freed when the node has
+ * finished, and `finish` does not run. */
 void call_end(struct call *call);
 /* Clears call->op, the call's reusable request to the node, and gives it this type.  The handler
- * then fills in the arguments.  This frees the result of the previous op. */
+ * then fills in the arguments.  This frees the previous result in call->op. */
 struct op *call_prepare(struct call *call, enum op_type type);
 /* Submits call->op to the node, with the timeout and the consistency from the request's query
- * parameters.  `finish` runs on the call's thread when the node has completed the op, which may be
- * before this function returns. */
+ * parameters.  `finish` runs on the call's thread when the node has the result, which may be before
+ * this function returns. */
 void call_submit_op(struct call *call, void (*finish)(struct call *));
-/* Like call_submit_op, but ignores the request's consistency and redirect parameters: the op is
- * linearizable, and never causes a redirect to the leader. */
+/* Like call_submit_op, but ignores the request's consistency and redirect parameters.  A read is
+ * always linearizable, and the client is never redirected to the leader. */
 void call_submit_linearizable(struct call *call, void (*finish)(struct call *));
 /* Submits call->op once more, and keeps its deadline and its `finish` callback. */
 void call_submit_again(struct call *call);
 
-/* Prepares and submits an op of a type that takes no arguments, such as OP_STATUS.  Each function
- * below does the same for one type that has arguments. */
+/* Prepares call->op with a type that takes no arguments, such as OP_STATUS, and submits it to the
+ * node.  Each function below does the same for one type that has arguments. */
 void call_submit(struct call *call, enum op_type type, void (*finish)(struct call *));
 /* Waits until this node has applied all committed writes, like a linearizable read.  If there is no
  * leader, succeeds with the local state instead, as a member of etcd does. */
@@ -298,7 +298,7 @@ bool path_strip_suffix(struct slice *rest, const char *suffix);
  * goes the other way.  If the worker has no thread of its own, both call `next` directly. */
 void call_to_main(struct call *call, struct worker *worker, void (*next)(struct call *));
 void call_from_main(struct call *call, struct worker *worker, void (*next)(struct call *));
-/* Returns the node's status at the completion of the call's last op.  If the call has no such
+/* Returns the node's status from when it last completed call->op.  If the call has no such
  * status, returns worker_node_status. */
 const struct node_status *call_node(struct call *call);
 /* Returns the worker's cached copy of the node's status, and asks the node for a new copy.  On a

@@ -22,7 +22,7 @@ void call_set_client(struct call *call);
 bool call_hold(struct call *call, enum api_budget which, uint64_t amount);
 void call_release(struct call *call, enum api_budget which, uint64_t amount);
 /* Counts call->op as one read, write or watch of the call's client, until call_release_op.  Returns
- * false if the client is over its share, and the op must not be submitted. */
+ * false if the client is over its share, and call->op must not be submitted. */
 bool call_hold_op(struct call *call);
 void call_release_op(struct call *call);
 

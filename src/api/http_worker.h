@@ -87,11 +87,11 @@ struct worker {
     struct http_server *http;
     struct http_server *probes; /* The server on the plain port for health probes, or NULL. */
     bool stopping;
-    TAILQ_HEAD(call_list, call) calls; /* The calls whose response has not begun yet. */
-    /* The calls with a streaming response, which must be ended at shutdown (call_on_stop). */
+    TAILQ_HEAD(call_list, call) calls; /* The requests that await their response. */
+    /* The requests with a streaming response, which must be ended at shutdown (call_on_stop). */
     struct call_list streams;
-    /* A timer that runs while a shared budget is overdrawn.  It ends calls of the client that holds
-     * the most (evict_calls.c). */
+    /* A timer that runs while a shared budget is overdrawn.  It ends requests of the client that
+     * holds the most (evict_calls.c). */
     struct event *eviction_timer;
     /* The highest revision that this worker has returned for a write in etcd's API.  Serializable
      * reads wait for it, so that a client sees its own writes. */
@@ -146,9 +146,9 @@ struct api {
     /* Under a limit on bytes per second, each client's writes that copy stored values, such as
      * reverts, run one at a time.  This is their queue (call.c). */
     struct {
-        /* In order of arrival.  Only each client's first call may be in `due` or submitted. */
+        /* All such writes, in order of arrival.  Only each client's first write may run. */
         struct call_list calls;
-        /* The calls whose turn has come, linked by copying.next_due. */
+        /* The writes whose turn has come but which are not submitted yet, as a linked list. */
         struct call *due;
         bool is_submitting;
     } copying;

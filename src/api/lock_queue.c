@@ -58,16 +58,16 @@ struct slice lock_queue_key(struct lock_waiter *waiter, uint64_t lease)
     return slice_of(waiter->name.data, waiter->name.size + lock_key_suffix(lease, waiter->suffix));
 }
 
-/* Call this after each completed op.  If the op failed or the request was cancelled, ends the wait
- * by calling the waiter's `done`, and returns true.  ERR_COMPACTED is not a failure here, because
- * the waiter just lists the queue again. */
+/* Call this whenever the node has completed call->op.  If call->op failed or the client's request
+ * was cancelled, ends the wait by calling the waiter's `done`, and returns true.  ERR_COMPACTED is
+ * not a failure here, because the waiter just lists the queue again. */
 static bool is_interrupted(struct call *call)
 {
     struct lock_waiter *waiter = call->ctx;
     bool is_cancelled = call->op.cancelled || call->hung_up;
     if (!is_cancelled && (call->op.err == OK || call->op.err == ERR_COMPACTED))
         return false;
-    /* Reset the flag, or the node would also cancel the ops with which `done` cleans up. */
+    /* Reset the flag, or the node would also cancel the writes with which `done` cleans up. */
     call->op.cancelled = false;
     waiter->done(call, is_cancelled ? LOCK_CANCELLED : LOCK_FAILED);
     return true;

@@ -44,7 +44,7 @@ enum lock_wait_result {
 };
 
 struct lock_waiter {
-    /* The handler sets this first group of fields before it calls lock_queue_enter. */
+    /* ---- Fields that the handler sets before it calls lock_queue_enter */
     /* If true, every key under the lock's prefix counts as part of the queue, as etcd's clients
      * expect.  Otherwise only the keys of candidates count. */
     bool counts_all_keys;
@@ -60,7 +60,7 @@ struct lock_waiter {
     /* A buffer in which the handler may collect keys.  It is freed with the waiter. */
     struct kv_page items;
 
-    /* lock_queue.c sets this group of fields, and the handler may read them. */
+    /* ---- Fields that lock_queue.c sets, and the handler may read */
     /* For example "jobs", "jobs/" and "jobs/a".  All three share one buffer, which has a NUL after
      * `key`. */
     struct slice name, prefix, key;
@@ -71,7 +71,7 @@ struct lock_waiter {
     /* The watch on the predecessor.  The handler may reuse it once `done` has been called. */
     struct watch_cursor watch;
 
-    /* Only lock_queue.c uses the remaining fields. */
+    /* ---- Fields that only lock_queue.c uses */
     char *suffix;
     void (*visit)(struct lock_waiter *waiter, const struct kv_item *item);
     void (*scanned)(struct call *call);

@@ -46,7 +46,9 @@ static void write_lease(struct json *out, const struct lease_entry *lease)
 }
 
 struct lease_query {
-    uint64_t digest; /* Ties a cursor to this cluster and this lease. */
+    /* Each cursor contains this number, so that a cursor of another cluster or lease is
+     * rejected. */
+    uint64_t digest;
     uint64_t left_ms;
     /* The page begins after this key, which comes from the request's cursor.  Empty for the first
      * page. */

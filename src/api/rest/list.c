@@ -15,7 +15,9 @@
 #include <holdfast/statemachine.h>
 
 struct list {
-    uint64_t digest; /* A checksum of the query, which ties a cursor to this list. */
+    /* A checksum of the query.  Each cursor contains it, so a cursor of another list is rejected.
+     */
+    uint64_t digest;
     /* Holds the range of keys to which the pattern in ?match= narrows the list. */
     unsigned char bounds[PATTERN_BOUNDS_SIZE];
     /* Holds the key that is decoded from the request's cursor.  The key is shorter than the

@@ -43,10 +43,10 @@ struct lock_request {
     struct lock_waiter waiter;
     struct slice value;
     size_t n_read, n_oldest, oldest_max;
+    /* The first `n_oldest` candidates in the lock's queue, oldest first.  oldest[0] holds the
+     * lock. */
     struct candidate {
         uint64_t position, lease;
-        /* The first `n_oldest` candidates in the lock's queue, oldest first.  oldest[0] holds the
-         * lock. */
     } oldest[];
 };
 
@@ -373,8 +373,8 @@ static void reply_released(struct call *call)
         fail_not_held(call);
         return;
     }
-    /* End the lease only if no key is attached to it.  It may have other keys, such as the other
-     * locks of an etcd session. */
+    /* This command ends the lease only if no key is attached to it.  The lease may still have other
+     * keys, such as the other locks of an etcd session. */
     if (!call->replayed)
         lock_queue_clean_up(call, command_encode_end_unused_lease(call->parameters.lease));
     json_init_object(&out);

@@ -315,9 +315,9 @@ static void on_polled(struct call *call)
         fail(call);
     } else if (call->op.watch.changes.size > 0 || watching->watch.next.sub == 0) {
         reply_polled(call);
+    } else {
         /* The wait ended while the node was searching a large revision.  Finish that revision
          * first, because the client's next request would have to search it from its beginning. */
-    } else {
         watching->watch.no_wait = true;
         call_watch(call, &watching->watch, on_polled);
     }
@@ -365,9 +365,9 @@ static void on_first_changes(struct call *call)
     struct watching *watching = call->ctx;
     if (call->op.err != OK) {
         fail(call);
+    } else if (!has_position(call)) {
         /* This node may just be lagging.  Let it catch up with the leader before the client's
          * position is refused. */
-    } else if (!has_position(call)) {
         call_prepare(call, OP_BARRIER);
         call_submit_linearizable(call, on_caught_up);
     } else if ((call->parameters.given & PARAM_WAIT) == 0) {

@@ -1,8 +1,9 @@
 /* backup.c - GET /snapshot sends a copy of the whole state, as a backup.
  *
- * The handler first waits like an ordinary read, so by default the backup has every write that was
- * acknowledged before the request.  Then the node makes a snapshot.  The handler reads it from the
- * node one chunk at a time, and sends each chunk as fast as the client takes it.
+ * The handler first waits until this node has applied all committed writes, unless ?consistency=
+ * asks for less.  So the backup has every write that was acknowledged before the request.  Then the
+ * node makes a snapshot.  The handler reads it from the node one chunk at a time, and sends each
+ * chunk as fast as the client takes it.
  *
  * Only the client knows whether the backup arrived intact.  If it did, the client sends POST
  * /snapshot/verified, which records the time of the last good backup. */

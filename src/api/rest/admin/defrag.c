@@ -1,8 +1,8 @@
 /* defrag.c - POST /defrag makes this node return the free pages of its LMDB files to the file
  * system.
  *
- * The handler first waits like an ordinary read.  So this node has applied any compaction that was
- * acknowledged before the request, and the space which that compaction frees is returned too. */
+ * The handler first waits until this node has applied all committed writes, as a linearizable read
+ * does.  So the space that a compaction has freed just before the request is returned too. */
 #include "../../call.h"
 #include "../../handlers.h"
 

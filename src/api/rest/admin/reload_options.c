@@ -1,5 +1,6 @@
 /* reload_options.c - POST /admin/reload makes the node read its options, certificates and keys
- * again.  The reload must run on the node's thread, so the call moves there and back. */
+ * again.  The reload must run on the node's thread, so the request is handed to that
+ * thread, and then back to its HTTP thread for the response. */
 #include "../../call.h"
 #include "../../handlers.h"
 
