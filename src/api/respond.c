@@ -297,20 +297,20 @@ static const char *const hints[ERR_COUNT] = {
     [ERR_KEY_NOT_FOUND] = "GET /kv?prefix= lists all keys",
     [ERR_NO_INTEGER] =
         "add and number work only on integers such as 42 or -7; set the key to an integer first",
-    [ERR_NO_ROLE] = "GET /auth/roles lists them",
-    [ERR_NO_TOKEN] = "GET /auth/tokens lists them",
-    [ERR_TOKEN_EXISTS] = "GET /auth/tokens lists them",
+    [ERR_NO_ROLE] = "GET /auth/roles lists the roles",
+    [ERR_NO_TOKEN] = "GET /auth/tokens lists the tokens",
+    [ERR_TOKEN_EXISTS] = "GET /auth/tokens lists the tokens",
     [ERR_NO_LEASE] =
         "POST /leases creates a new one; GET /leases lists yours; a key with a ttl has "
         "a lease of its own, which only POST /touch?key=KEY&ttl=30s renews",
     [ERR_KEY_REUSED] = "use a new key for each request; reuse a key only to retry the same request",
     [ERR_KEYS_FULL] =
         "acknowledge responses with Idempotency-Done, or shorten --idempotency-window",
-    [ERR_NO_MEMBER] = "GET /cluster/members lists them",
+    [ERR_NO_MEMBER] = "GET /cluster/members lists the members",
     [ERR_QUORUM_AT_RISK] = "holdfast member lists the voters and when each was last heard from",
     [ERR_NOT_FINALIZED] = "holdfast upgrade status shows which members are ready",
-    [ERR_MEMBER_OUTDATED] =
-        "start each with the new program, or remove it; see holdfast upgrade status",
+    [ERR_MEMBER_OUTDATED] = "restart each outdated member with the new program, or remove it; see "
+                            "holdfast upgrade status",
     [ERR_NO_ROUTE] = "GET / lists the available paths",
     [ERR_CONDITION_FAILED] =
         "read the key again and, if the write still applies, retry with its current "
@@ -547,8 +547,8 @@ static void fail_result(struct call *call)
                     "%sthere is no key %s", where, problem_quote(op->key).text);
     } else if (result->err == ERR_BAD_REQUEST && op != NULL && op->type == KV_TOUCH) {
         problem_set(&problem, result->err,
-                    "to give it one, put it again with a ttl; if it is bound to a shared lease, "
-                    "renew that with a keepalive",
+                    "put the key again with a ttl; if the key is bound to a shared lease, "
+                    "renew that lease with a keepalive",
                     "%skey %s has no time to live of its own", where, problem_quote(op->key).text);
     } else if (result->err == ERR_CONDITION_FAILED && op != NULL && op->type == KV_APPEND) {
         problem_set(
@@ -686,10 +686,11 @@ void call_fail_op(struct call *call)
                     "have been applied; or acknowledge earlier responses with Idempotency-Done",
                     "the storage is too full to keep the response for another idempotency key");
     if (op->err == ERR_NO_LEADER && call->node.refused_by_mark != 0)
-        problem_set(&problem, op->err,
-                    "start or reconnect that node; if it is lost or damaged, see holdfast doctor",
-                    "there is no leader: this node waits for %s, which has writes that it lacks",
-                    call->node.waits_for);
+        problem_set(
+            &problem, op->err,
+            "start or reconnect that node; if it is lost or damaged, see holdfast doctor",
+            "there is no leader: this node waits for %s, which has writes that this node lacks",
+            call->node.waits_for);
     if (op->err == ERR_NO_LEADER && call->parameters.consistency == CONSISTENCY_STALE &&
         op->credential.kind != CREDENTIAL_ROOT && call_needs_identity(call))
         problem_set(&problem, op->err,

@@ -74,7 +74,7 @@ class Leases(SharedCluster):
         with node.client() as db:
             db.put("untouched/permanent", "1")
             db.put("untouched/own", "1", ttl=3600)
-            for key, code, hint in (("shared", "bad_request", "keepalive"), ("permanent", "bad_request", "put it again with a ttl"),
+            for key, code, hint in (("shared", "bad_request", "keepalive"), ("permanent", "bad_request", "put the key again with a ttl"),
                                     ("absent", "key_not_found", "expired")):
                 with self.assertRaises(holdfast.Error) as refused:
                     db.batch([op.touch("untouched/own", 7200), op.touch("untouched/" + key, 60)])

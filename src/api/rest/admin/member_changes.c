@@ -66,7 +66,7 @@ static void fail_change(struct call *call)
     const char *address = unhealthy != NULL ? unhealthy + strlen(before) : NULL;
     char hint[ADDRESS_MAX + 120] = "";
     if (op->err == ERR_CHANGE_UNDER_WAY)
-        snprintf(hint, sizeof hint, "try again when it is done");
+        snprintf(hint, sizeof hint, "try again when the current change has finished");
     if (op->outcome == OUTCOME_UNKNOWN)
         snprintf(hint, sizeof hint, "GET /cluster/%s shows whether the change was made",
                  call_change_of(call)->type == MEMBER_FINALIZE ? "info" : "members");

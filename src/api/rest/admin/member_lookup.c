@@ -87,7 +87,7 @@ bool member_lookup(const struct node_cluster *cluster, const struct member_query
         return true;
     }
     if (matches.n == 0)
-        return problem_set(problem, ERR_NO_MEMBER, "GET /cluster/members lists them",
+        return problem_set(problem, ERR_NO_MEMBER, "GET /cluster/members lists the members",
                            "there is no member %s", problem_quote(query->text).text);
     if (matches.n > 1)
         return refuse_ambiguous(&matches, query->text, problem);
