@@ -2,9 +2,9 @@
  * down in an order that leaves no call waiting for a node that is gone. */
 #include <holdfast/api.h>
 
-#include "call.h"
 #include "client_budgets.h"
 #include "http_worker.h"
+#include "routes.h"
 #include "security/password_hasher.h"
 #include "task_queue.h"
 

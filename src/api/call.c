@@ -8,10 +8,13 @@
 #include "call.h"
 
 #include "client_budgets.h"
+#include "monitoring/trace_spans.h"
 
 #include <holdfast/admission.h>
 #include <holdfast/api.h>
+#include <holdfast/auth.h>
 #include <holdfast/budget.h>
+#include <holdfast/err.h>
 #include <holdfast/overload.h>
 
 #include <stdlib.h>

@@ -1,9 +1,9 @@
 /* call.h - a `struct call` holds one client request from its arrival until its response.
  *
- * A handler reads the HTTP request.  Then it either answers at once (call_reply*, call_fail*), or
- * asks the Raft node for something by submitting `call->op` (an "op" is a request to the node, see
- * op.h).  When the node has completed the op, the handler's `finish` callback runs, and answers or
- * submits the next op.
+ * A handler reads the HTTP request.  Then it either answers at once (call_reply* and call_fail* in
+ * respond.h), or asks the Raft node for something by submitting `call->op` (an "op" is a request to
+ * the node, see op.h).  When the node has completed the op, the handler's `finish` callback runs,
+ * and answers or submits the next op.
  *
  * The response frees the call, and a submitted op may complete at once.  So a handler must not
  * touch the call after call_reply*, call_fail* or call_submit*.  A handler may run on another
@@ -20,15 +20,11 @@
 
 #include "http_worker.h"
 #include "parameters.h"
-#include "problem.h"
 #include "security/unprotected_calls.h"
 #include "task_queue.h"
 
-#include <holdfast/auth.h>
 #include <holdfast/blob.h>
-#include <holdfast/err.h>
 #include <holdfast/http.h>
-#include <holdfast/json.h>
 #include <holdfast/node.h>
 #include <holdfast/op.h>
 #include <holdfast/statemachine.h>
@@ -316,163 +312,5 @@ bool call_may_omit_credential(const struct call *call);
 void call_on_stop(struct call *call, void (*stop)(struct call *));
 /* Calls every `stop` hook that is registered with the worker. */
 void call_stop_streams(struct worker *worker);
-
-/* ---- Responses */
-
-/* Sends a complete response, and ends the call.  If the body exceeds the memory limit for responses
- * in flight, sends ERR_OVERLOADED instead. */
-void call_reply(struct call *call, int status, const char *content_type, struct slice body);
-/* Sends the JSON text in `out` with call_reply, and frees the buffer of `out`. */
-void call_reply_json(struct call *call, int status, struct json *out);
-/* Closes the outermost object in `out`, and then sends it with call_reply_json. */
-void call_reply_object(struct call *call, int status, struct json *out);
-/* Begins a 200 response whose body is sent in parts, with the additional headers in `more`.  `size`
- * is the body's size, or HTTP_STREAM_LIVE if that is unknown.  Returns NULL if the client has
- * disconnected.  In both cases the handler must still call call_end. */
-struct http_stream *call_reply_stream(struct call *call, const char *content_type,
-                                      const struct http_header *more, size_t n_more, uint64_t size,
-                                      const struct http_stream_events *events);
-/* Returns "https://" or "http://", for a URL that points a client to any node of the cluster.
- * Assumes that all nodes accept the same scheme.  While TLS is optional, the client keeps the
- * scheme of its request: `secure` says whether that request came through TLS. */
-const char *api_url_scheme(const struct api *api, bool secure);
-/* Formats call->etag as the value of an ETag header in `out`, and returns `out`. */
-const char *call_etag(const struct call *call, char out[ETAG_TEXT_MAX]);
-/* Records a response of `size` bytes in the metrics, the client's rate limit and the audit log.
- * Only needed for a response that is not sent with call_reply*. */
-void call_record_response(struct call *call, int status, uint64_t size);
-/* Counts bytes of a streaming response against the client's limit on bytes per second. */
-void call_count_sent_bytes(struct call *call, uint64_t bytes);
-
-/* Describes an error response.  Every JSON error has a code, a message, a hint, "retryable" and an
- * outcome.  The fields from `has_revision` on add optional members. */
-struct failure {
-    const struct problem *problem;
-    enum outcome outcome;
-    /* If true, the error is reported as not retryable, even if its code usually is. */
-    bool is_final;
-    /* If true, a write's condition failed, and `revision` is the key's current revision. */
-    bool has_revision;
-    uint64_t revision;
-    /* If true, `operation` is the zero-based index of the failed operation in a batch. */
-    bool has_operation;
-    uint32_t operation;
-    /* If true, a lock is taken, and `holder` is the value that its holder stored. */
-    bool has_holder;
-    struct slice holder;
-    /* The part of a transaction that failed ("if", "then" or "else"), or NULL. */
-    const char *branch;
-    struct slice key; /* The key of the failed operation in a batch or transaction, or empty. */
-    /* After ERR_COMPACTED, the oldest revision that can still be read.  Omitted if 0. */
-    uint64_t oldest_revision;
-    uint64_t oldest_time_ms; /* The time of `oldest_revision`.  Omitted if 0. */
-};
-
-/* Sends the error response, and ends the call.  So does each call_fail* function below. */
-void call_fail_with(struct call *call, const struct failure *failure);
-/* Sends `problem` as an error that tells the client that nothing was applied. */
-void call_fail(struct call *call, const struct problem *problem);
-/* Like call_fail, but builds the problem from an error code, a hint and a printf-style message. */
-void call_reject(struct call *call, enum err err, const char *hint, const char *format, ...)
-    __attribute__((format(printf, 4, 5)));
-/* Like call_fail.  If the problem is ERR_BAD_REQUEST and has no hint, `example` (a valid request)
- * becomes its hint. */
-void call_fail_example(struct call *call, struct problem *problem, const char *example);
-/* Sends an error with an explicit outcome, for a write that was applied or may have been
- * applied. */
-void call_fail_outcome(struct call *call, enum outcome outcome, enum err err, const char *hint,
-                       const char *message);
-void call_fail_err(struct call *call, enum err err, const char *message);
-/* Sends the error with which the node has completed call->op.  If the request asked for redirects
- * and another node leads, sends a redirect to the leader instead. */
-void call_fail_op(struct call *call);
-/* Fills `problem` with the cause and the remedy, after call->op has failed with ERR_NO_SPACE. */
-void call_explain_no_space(const struct call *call, struct problem *problem);
-/* If call->op has failed, sends its error, which ends the call, and returns true. */
-bool call_op_failed(struct call *call);
-/* Writes `problem` as a JSON error object, for the end of a stream whose status 200 has already
- * been sent. */
-void call_write_problem(struct json *out, const struct problem *problem, uint64_t oldest_revision);
-/* Answers a call that is still open at shutdown with ERR_SHUTTING_DOWN, and ends it. */
-void call_abandon(struct call *call);
-
-/* Adds Holdfast-Node, Holdfast-Leader and Holdfast-Revision to `headers`. */
-void reply_common_headers(const struct worker *worker, bool secure,
-                          const struct node_status *status, struct reply_headers *headers);
-void reply_write_time(struct json *out, const char *name,
-                      /* Writes a time as the JSON member `name`.  Omits the member if `time_ms` is
-                       * 0. */
-                      uint64_t time_ms);
-/* Writes the JSON body of an error that the HTTP server reports before any handler runs, such as a
- * malformed request. */
-http_error_body_fn reply_error_body;
-
-/* Returns the route label that metrics show for worker->counts[row]. */
-const char *reply_row_name(const struct api *api, size_t row);
-/* The HTTP statuses that the metrics count separately.  The last slot counts all other statuses. */
-extern const int reply_statuses[STATUS_SLOTS];
-
-/* ---- Checks that run before each handler */
-
-/* Reads the client's credential and applies the rate limits.  Returns false if the request must be
- * refused, with the error (401 or 429) in `problem`.
- *
- * If `origin_ok` is false, the caller has already put its refusal of a web page's request into
- * `problem`.  The function then returns false, and replaces that error only if a rate limit is
- * exceeded too. */
-bool call_admit(struct call *call, bool origin_ok, struct problem *problem);
-/* Parses a token that has no "Bearer " in front into `credential`.  Returns false, with the reason
- * in `why`, if the token is malformed or is an expired login token. */
-bool call_parse_token(const struct call *call, const char *token, struct credential *credential,
-                      char *why);
-/* Fills `problem` with the identity or permission that the client lacks, after the node has denied
- * call->op. */
-void call_explain_denial(const struct call *call, struct problem *problem);
-/* Runs the handler of the call's route if the client has the permission that the route needs.
- * Otherwise answers 401 or 403. */
-void call_dispatch(struct call *call);
-/* Logs a warning with `advice` about a request that was refused only because of a secure default
- * setting.  Many clients retry without showing the error, so the operator may see it only here.
- * Each worker logs each kind at most once a minute. */
-void call_log_default_refusal(const struct call *call, enum default_refusal kind,
-                              const char *advice);
-
-/* ---- The headers Idempotency-Key and Idempotency-Done */
-
-/* Fills call->idempotency from the headers Idempotency-Key and Idempotency-Done, if the route
- * accepts them.  call->parameters must already be parsed.  Returns false, with the error in
- * `problem`, if a header is malformed. */
-bool idempotency_read(struct call *call, struct problem *problem);
-
-/* These two begin and end the request's span for distributed tracing.  Call them only if the
- * configuration has a tracer. */
-
-void spans_begin(struct call *call);
-void spans_end(const struct call *call, int status, uint64_t took_us);
-
-/* ---- The entry points of etcd's API */
-
-/* The release of etcd whose behaviour Holdfast matches.  Clients choose which features to use by
- * this version. */
-#define ETCD_VERSION "3.7.1"
-#define ETCD_CLUSTER_VERSION "3.7.0"
-#define ETCD_TOO_LARGE_TEXT "etcdserver: request is too large"
-
-/* Returns true if the request belongs to etcd's API, by gRPC or by the JSON gateway.  Then also
- * sets call->route to the requested method, or to NULL if the method is unknown. */
-bool etcd_claim(struct call *call);
-/* Returns the name of the method that worker->methods[i] counts, such as "etcdserverpb.KV/Range".
- * Returns NULL if `i` is past the last method. */
-const char *etcd_method_name(size_t i);
-/* Returns true if this gRPC call must reach its handler as soon as its headers have arrived, before
- * its first message. */
-bool etcd_starts_early(const struct h2_stream *stream);
-
-/* ---- Routing */
-
-const struct route *routes_all(size_t *n);
-/* Finds the request's route, checks the client and the query parameters, and runs the route's
- * handler.  Answers with an error if there is no such route or a check fails. */
-void route_request(struct call *call);
 
 #endif

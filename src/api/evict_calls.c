@@ -11,6 +11,7 @@
 #include "call.h"
 #include "client_budgets.h"
 #include "http_worker.h"
+#include "respond.h"
 
 #include <holdfast/budget.h>
 #include <holdfast/err.h>

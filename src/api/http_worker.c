@@ -5,7 +5,10 @@
 
 #include "call.h"
 #include "client_budgets.h"
+#include "etcd/etcd_api.h"
 #include "evict_calls.h"
+#include "respond.h"
+#include "routes.h"
 
 #include <holdfast/admission.h>
 #include <holdfast/auth.h>

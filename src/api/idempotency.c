@@ -4,6 +4,8 @@
  * retry.  The fingerprint lets it tell a retry from a different request that reuses the key.  It is
  * a checksum of the HTTP request and not of the encoded command, because the command may contain
  * random ids that differ in each attempt. */
+#include "idempotency.h"
+
 #include "call.h"
 #include "parameters.h"
 #include "problem.h"

@@ -1,23 +1,19 @@
 /* respond.c - turns a call's result into an HTTP response: the common headers, the JSON error
  * object with its hint and outcome, redirects to the leader, and the request counters. */
+#include "respond.h"
+
 #include "call.h"
-#include "http_worker.h"
+#include "monitoring/trace_spans.h"
 #include "parameters.h"
-#include "problem.h"
 #include "rest/watch_format.h"
 #include "security/audit_line.h"
 
 #include <holdfast/admission.h>
 #include <holdfast/auth.h>
-#include <holdfast/blob.h>
-#include <holdfast/err.h>
 #include <holdfast/histogram.h>
-#include <holdfast/http.h>
-#include <holdfast/json.h>
 #include <holdfast/limits.h>
 #include <holdfast/log.h>
 #include <holdfast/memory_limit.h>
-#include <holdfast/node.h>
 #include <holdfast/obstacle.h>
 #include <holdfast/op.h>
 #include <holdfast/panic.h>
@@ -26,7 +22,6 @@
 #include <holdfast/text.h>
 #include <holdfast/tls.h>
 #include <holdfast/trace.h>
-#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <stdarg.h>

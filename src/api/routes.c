@@ -1,11 +1,41 @@
 /* routes.c - the table of REST routes, and the dispatch of a request to its handler.  To add a
- * route, add a row here and the handler to handlers.h, and describe it in holdfast-api(7). */
+ * route, add a row here, include the handler's header, and describe it in holdfast-api(7). */
+#include "routes.h"
+
 #include "call.h"
-#include "handlers.h"
+#include "console/console.h"
+#include "etcd/etcd_api.h"
 #include "http_worker.h"
+#include "idempotency.h"
+#include "monitoring/health.h"
+#include "monitoring/node_info.h"
+#include "monitoring/prometheus.h"
+#include "monitoring/stats.h"
 #include "parameters.h"
 #include "problem.h"
+#include "respond.h"
+#include "rest/admin/backup.h"
+#include "rest/admin/cluster_info.h"
+#include "rest/admin/defrag.h"
+#include "rest/admin/import_step.h"
+#include "rest/admin/member_changes.h"
+#include "rest/admin/openapi.h"
+#include "rest/admin/reload_options.h"
+#include "rest/admin/roles.h"
+#include "rest/admin/tokens.h"
+#include "rest/batch.h"
+#include "rest/kv.h"
+#include "rest/leases.h"
+#include "rest/list.h"
+#include "rest/locks.h"
+#include "rest/past.h"
+#include "rest/revert.h"
+#include "rest/usage.h"
+#include "rest/watch.h"
 #include "security/cross_origin.h"
+#include "security/request_checks.h"
+#include "security/watch_cookie.h"
+#include "witness_port.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/err.h>

@@ -5,9 +5,17 @@
  * members.  In particular it forwards no membership changes, because it cannot know whether the
  * client may make them.  A token that the witness cannot verify may well be valid, so that client
  * is told to ask another node, and does not get a 401. */
+#include "witness_port.h"
+
 #include "call.h"
-#include "handlers.h"
+#include "monitoring/health.h"
+#include "monitoring/node_info.h"
+#include "monitoring/prometheus.h"
+#include "monitoring/stats.h"
 #include "problem.h"
+#include "respond.h"
+#include "rest/admin/cluster_info.h"
+#include "rest/admin/reload_options.h"
 
 #include <holdfast/auth.h>
 #include <holdfast/err.h>

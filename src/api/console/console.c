@@ -4,9 +4,11 @@
  * The console shows keys and values that other clients wrote, so its Content-Security-Policy is
  * strict.  The page may load nothing from other origins, and no other page may show it in a frame.
  * Trusted Types make the browser refuse any script that would parse a string as HTML. */
+#include "console.h"
+
 #include "../call.h"
-#include "../handlers.h"
 #include "../problem.h"
+#include "../respond.h"
 
 #include <holdfast/api.h>
 #include <holdfast/blob.h>

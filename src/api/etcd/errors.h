@@ -2,7 +2,7 @@
 #ifndef API_ETCD_ERRORS_H
 #define API_ETCD_ERRORS_H
 
-#include "../call.h"
+#include "etcd_api.h"
 
 #include <holdfast/err.h>
 #include <holdfast/grpc.h>

@@ -1,7 +1,8 @@
 /* methods.c - the table of etcd's methods.  Like a route, each says what a client needs. */
 #include "../call.h"
-#include "../handlers.h"
 #include "../http_worker.h"
+#include "../rest/leases.h"
+#include "etcd_api.h"
 #include "rpc.h"
 #include "services/services.h" /* The macros below paste the names of the handlers together. */
 

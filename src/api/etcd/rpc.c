@@ -3,8 +3,10 @@
 #include "rpc.h"
 
 #include "../client_budgets.h"
-#include "../handlers.h"
+#include "../respond.h"
+#include "../rest/kv.h"
 #include "../security/audit_line.h"
+#include "etcd_api.h"
 #include "message.h"
 
 #include <holdfast/auth.h>

@@ -4,6 +4,7 @@
 
 #include "../http_worker.h"
 #include "../problem.h"
+#include "../respond.h"
 #include "../task_queue.h"
 #include "arena.h"
 #include "errors.h"

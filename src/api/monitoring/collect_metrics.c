@@ -1,9 +1,9 @@
 /* collect_metrics.c - collects what /stats and /metrics report: from the node, then from thread to
  * thread, since each reads its own counters. */
 #include "../call.h"
-#include "../handlers.h"
 #include "../http_worker.h"
 #include "metrics.h"
+#include "node_info.h"
 
 #include <holdfast/api.h>
 #include <holdfast/blob.h>

@@ -1,8 +1,11 @@
 /* health.c - health probes: loop liveness, node readiness and cluster availability.  All of them
  * report the node's obstacles (obstacle.h), and differ only in their form and in what they skip. */
+#include "health.h"
+
 #include "../call.h"
-#include "../handlers.h"
 #include "../problem.h"
+#include "../respond.h"
+#include "node_info.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/err.h>

@@ -1,7 +1,10 @@
 /* node_info.c - information about this node: /status with its alarms, /version, and the routes. */
+#include "node_info.h"
+
 #include "../call.h"
-#include "../handlers.h"
+#include "../etcd/etcd_api.h"
 #include "../http_worker.h"
+#include "../respond.h"
 #include "../security/unprotected_calls.h"
 
 #include <holdfast/admission.h>
@@ -16,7 +19,6 @@
 #include <holdfast/op.h>
 #include <holdfast/overload.h>
 #include <holdfast/progress.h>
-#include <holdfast/raft.h>
 #include <holdfast/shortage.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/storage.h>

@@ -3,10 +3,14 @@
  * Every series exists from the first scrape, at 0 if nothing has happened, so that rates and alerts
  * see the first event; only etcd's rarer methods appear with their first call.  Leader-only values
  * are 0 on other nodes. */
+#include "prometheus.h"
+
 #include "../call.h"
-#include "../handlers.h"
+#include "../etcd/etcd_api.h"
 #include "../http_worker.h"
+#include "../respond.h"
 #include "metrics.h"
+#include "node_info.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>

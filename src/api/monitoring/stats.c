@@ -1,7 +1,9 @@
 /* stats.c - /stats: what this node has counted since it started.  Times are in microseconds. */
+#include "stats.h"
+
 #include "../call.h"
-#include "../handlers.h"
 #include "../http_worker.h"
+#include "../respond.h"
 #include "metrics.h"
 
 #include <holdfast/histogram.h>

@@ -1,5 +1,7 @@
 /* trace_spans.c - creates this node's trace spans: one per request, and for a write one per
  * stage (queue, log, replicate, apply), computed afterwards from the op's timing. */
+#include "trace_spans.h"
+
 #include "../call.h"
 
 #include <holdfast/api.h>

@@ -1,9 +1,13 @@
 /* batch.c - the handlers of POST /batch and POST /txn.  All operations of a request become one
  * command in the Raft log, which is applied entirely or not at all. */
+#include "batch.h"
+
 #include "../call.h"
-#include "../handlers.h"
 #include "../problem.h"
+#include "../respond.h"
 #include "batch_parser.h"
+#include "kv.h"
+#include "kv_response.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/err.h>

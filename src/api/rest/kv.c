@@ -3,11 +3,14 @@
  *
  * Each handler validates the request and submits one read or write to the node.  A callback such as
  * put_done then sends the response. */
+#include "kv.h"
+
 #include "../call.h"
-#include "../handlers.h"
 #include "../parameters.h"
 #include "../problem.h"
+#include "../respond.h"
 #include "json_reader.h"
+#include "kv_response.h"
 
 #include <holdfast/admission.h>
 #include <holdfast/api.h>

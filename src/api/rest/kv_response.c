@@ -3,9 +3,11 @@
  * That response is JSON or the raw value, with the key's revision as its ETag.  For a key with a
  * lease, the JSON includes the remaining time to live.  Only the leader knows that time, so it
  * takes a second request. */
+#include "kv_response.h"
+
 #include "../call.h"
-#include "../handlers.h"
 #include "../http_worker.h"
+#include "../respond.h"
 
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>

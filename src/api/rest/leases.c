@@ -2,12 +2,15 @@
  *
  * Only the leader knows how much time a lease has left.  So GET /leases/{lease} first asks the
  * leader for that time, and then reads the lease's keys on this node. */
+#include "leases.h"
+
 #include "../call.h"
-#include "../handlers.h"
 #include "../parameters.h"
 #include "../problem.h"
+#include "../respond.h"
 #include "cursor.h"
 #include "json_reader.h"
+#include "kv_response.h"
 
 #include <holdfast/admission.h>
 #include <holdfast/api.h>

@@ -1,10 +1,14 @@
 /* list.c - GET /kv lists keys in order, one page for each request, or counts them.  A page that is
  * not the last has a cursor (cursor.h), with which the client asks for the next page. */
+#include "list.h"
+
 #include "../call.h"
-#include "../handlers.h"
 #include "../parameters.h"
 #include "../problem.h"
+#include "../respond.h"
 #include "cursor.h"
+#include "kv.h"
+#include "kv_response.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/err.h>

@@ -9,12 +9,15 @@
  * request get the same lease and the same position.  Attempts may run at the same time, so none of
  * them ends the lease while a key is attached to it.  A client withdraws its request by sending it
  * again without ?wait=. */
+#include "locks.h"
+
 #include "../call.h"
-#include "../handlers.h"
 #include "../lock_queue.h"
 #include "../parameters.h"
 #include "../problem.h"
+#include "../respond.h"
 #include "json_reader.h"
+#include "kv.h"
 
 #include <holdfast/admission.h>
 #include <holdfast/api.h>

@@ -1,12 +1,15 @@
 /* past.c - the handlers of GET /history, which lists past changes, and of POST /compact, which
  * drops them.  This file also parses a JSON member that names a point in the history, for /compact
  * and /revert. */
+#include "past.h"
+
 #include "../call.h"
-#include "../handlers.h"
 #include "../parameters.h"
 #include "../problem.h"
+#include "../respond.h"
 #include "cursor.h"
 #include "json_reader.h"
+#include "kv.h"
 #include "watch_format.h"
 
 #include <holdfast/api.h>

@@ -4,10 +4,14 @@
  * The handler first translates the member "to" (a revision, a time or an age) into a revision.
  * Then it submits a command with one KV_REVERT operation.  A dry run is a read-only command, which
  * does not enter the Raft log. */
+#include "revert.h"
+
 #include "../call.h"
-#include "../handlers.h"
 #include "../problem.h"
+#include "../respond.h"
 #include "json_reader.h"
+#include "kv.h"
+#include "past.h"
 
 #include <holdfast/api.h>
 #include <holdfast/blob.h>

@@ -5,8 +5,11 @@
  * lists, so the node authorizes every page, and reads it without holding up other requests.  Keys
  * that the client may not read are never visited, so they affect neither the result nor the limit
  * on the number of keys. */
+#include "usage.h"
+
 #include "../call.h"
-#include "../handlers.h"
+#include "../respond.h"
+#include "kv.h"
 #include "prefix_tally.h"
 
 #include <holdfast/auth.h>

@@ -5,10 +5,13 @@
  * client.  It asks for the following changes only when the client has read the previous ones.  So
  * nothing queues up for a slow client, and other clients are not affected.  The struct call lives
  * as long as the response. */
+#include "watch.h"
+
 #include "../call.h"
-#include "../handlers.h"
 #include "../parameters.h"
 #include "../problem.h"
+#include "../respond.h"
+#include "../security/request_checks.h"
 #include "watch_format.h"
 
 #include <holdfast/blob.h>

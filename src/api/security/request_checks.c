@@ -6,16 +6,16 @@
  * routes, otherwise in a preceding operation.  On the raft port the transport has authenticated the
  * sender as a member of the cluster, or as a node that holds its key and may join; nothing in a
  * client's request can claim that. */
+#include "request_checks.h"
+
 #include "../call.h"
 #include "../client_budgets.h"
-#include "../handlers.h"
-#include "../http_worker.h"
-#include "../problem.h"
+#include "../respond.h"
 #include "audit_line.h"
 #include "unprotected_calls.h"
+#include "watch_cookie.h"
 
 #include <holdfast/admission.h>
-#include <holdfast/auth.h>
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/http.h>

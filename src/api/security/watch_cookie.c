@@ -7,8 +7,10 @@
  * counts only for server-sent events, which change nothing, and only after the check of the page's
  * origin (cross_origin.c).  It has no Path, so the browser sends it only below /watch, even if a
  * proxy adds a prefix. */
+#include "watch_cookie.h"
+
 #include "../call.h"
-#include "../handlers.h"
+#include "../respond.h"
 #include "cross_origin.h"
 
 #include <holdfast/admission.h>

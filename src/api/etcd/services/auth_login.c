@@ -6,6 +6,7 @@
 #include "../../client_budgets.h"
 #include "../../http_worker.h"
 #include "../../security/password_hasher.h"
+#include "../../security/request_checks.h"
 #include "../errors.h"
 #include "../rpc.h"
 #include "services.h"

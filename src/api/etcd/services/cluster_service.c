@@ -4,8 +4,9 @@
  * automatically is shown as an unstarted voter until it has the vote: without a name or client URL.
  */
 #include "../../call.h"
-#include "../../handlers.h"
 #include "../../http_worker.h"
+#include "../../monitoring/node_info.h"
+#include "../../respond.h"
 #include "../arena.h"
 #include "../errors.h"
 #include "../message.h"

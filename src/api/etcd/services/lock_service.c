@@ -4,6 +4,7 @@
  * has the key NAME/LEASE, and the oldest key wins.  lock_queue.h does the waiting. */
 #include "../../call.h"
 #include "../../lock_queue.h"
+#include "../../respond.h"
 #include "../arena.h"
 #include "../encoder.h"
 #include "../errors.h"

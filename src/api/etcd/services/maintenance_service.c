@@ -2,6 +2,7 @@
 #include "../../call.h"
 #include "../arena.h"
 #include "../errors.h"
+#include "../etcd_api.h"
 #include "../message.h"
 #include "../rpc.h"
 #include "../rpc_stream.h"

@@ -2,6 +2,7 @@
  * SHA-256, which they require.  The call's op describes the snapshot; a child reads its chunks. */
 #include "../../call.h"
 #include "../errors.h"
+#include "../etcd_api.h"
 #include "../message.h"
 #include "../rpc.h"
 #include "../rpc_stream.h"

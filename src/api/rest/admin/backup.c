@@ -7,8 +7,10 @@
  *
  * Only the client knows whether the backup arrived intact.  If it did, the client sends POST
  * /snapshot/verified, which records the time of the last good backup. */
+#include "backup.h"
+
 #include "../../call.h"
-#include "../../handlers.h"
+#include "../../respond.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/err.h>

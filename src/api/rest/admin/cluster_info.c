@@ -4,8 +4,11 @@
  * Only the leader knows each member's progress and health, so the first two ask the leader.  If it
  * does not reply within a second, they answer with what this node knows, and "from_leader" is
  * false. */
+#include "cluster_info.h"
+
 #include "../../call.h"
-#include "../../handlers.h"
+#include "../../monitoring/node_info.h"
+#include "../../respond.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/err.h>

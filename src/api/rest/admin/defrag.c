@@ -3,8 +3,10 @@
  *
  * The handler first waits until this node has applied all committed writes, as a linearizable read
  * does.  So the space that a compaction has freed just before the request is returned too. */
+#include "defrag.h"
+
 #include "../../call.h"
-#include "../../handlers.h"
+#include "../../respond.h"
 
 #include <holdfast/err.h>
 #include <holdfast/json.h>

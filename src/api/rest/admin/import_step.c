@@ -3,10 +3,13 @@
  * That tool copies an etcd cluster into this one in many steps, such as "begin" or "apply these
  * changes".  It sends each step as an encoded command, so the handler only validates the command
  * and explains a refusal. */
+#include "import_step.h"
+
 #include "../../call.h"
-#include "../../handlers.h"
 #include "../../problem.h"
+#include "../../respond.h"
 #include "../json_reader.h"
+#include "../kv.h"
 
 #include <holdfast/api.h>
 #include <holdfast/blob.h>

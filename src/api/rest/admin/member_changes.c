@@ -6,9 +6,12 @@
  *
  * Each handler takes two steps.  It first reads this node's list of members, to translate names and
  * addresses in the request into ids.  Then it submits the change. */
+#include "member_changes.h"
+
 #include "../../call.h"
-#include "../../handlers.h"
+#include "../../monitoring/node_info.h"
 #include "../../problem.h"
+#include "../../respond.h"
 #include "../json_reader.h"
 #include "member_lookup.h"
 

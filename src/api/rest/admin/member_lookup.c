@@ -5,7 +5,7 @@
  * that could mean several members is refused, because a guess could remove the wrong one. */
 #include "member_lookup.h"
 
-#include "../../handlers.h"
+#include "../../monitoring/node_info.h"
 
 #include <holdfast/err.h>
 #include <holdfast/limits.h>

@@ -8,10 +8,12 @@
  * "route" by label, the body that it "takes" (or "may_take"), and what it "returns".  A JSON body
  * is given by the name of its schema, and any other body by its media type.  A route without an
  * operation is left out of the document. */
+#include "openapi.h"
+
 #include "../../call.h"
-#include "../../handlers.h"
 #include "../../http_worker.h"
 #include "../../parameters.h"
+#include "../../respond.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/err.h>

@@ -1,8 +1,11 @@
 /* reload_options.c - POST /admin/reload makes the node read its options, certificates and keys
  * again.  The reload must run on the node's thread, so the request is handed to that
  * thread, and then back to its HTTP thread for the response. */
+#include "reload_options.h"
+
 #include "../../call.h"
-#include "../../handlers.h"
+#include "../../monitoring/node_info.h"
+#include "../../respond.h"
 
 #include <holdfast/api.h>
 #include <holdfast/blob.h>

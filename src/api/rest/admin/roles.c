@@ -2,9 +2,11 @@
  *
  * The replicated state stores each role as the encoded command that set it.  So role_decode reads
  * both a stored role and the command of a PUT. */
+#include "roles.h"
+
 #include "../../call.h"
-#include "../../handlers.h"
 #include "../../problem.h"
+#include "../../respond.h"
 #include "auth_json.h"
 
 #include <holdfast/auth.h>

@@ -3,10 +3,13 @@
  * The node that receives POST /auth/tokens generates the token's secret, and shows it only in that
  * one response.  The Raft log and the state get only the token's id and a digest of the secret, so
  * a lost secret cannot be recovered. */
+#include "tokens.h"
+
 #include "../../call.h"
-#include "../../handlers.h"
 #include "../../problem.h"
+#include "../../respond.h"
 #include "auth_json.h"
+#include "roles.h"
 
 #include <holdfast/admission.h>
 #include <holdfast/auth.h>

@@ -1,0 +1,51 @@
+/* node_info.h - the handlers that describe this node, and the JSON members and alarms that other
+ * responses share with them. */
+#ifndef API_MONITORING_NODE_INFO_H
+#define API_MONITORING_NODE_INFO_H
+
+#include <holdfast/raft.h>
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct api;
+struct call;
+struct identity;
+struct json;
+struct node_cluster;
+struct node_member;
+struct node_status;
+
+void info_status(struct call *call);
+void info_version(struct call *call);
+/* Handles GET /, which lists the routes. */
+void info_routes(struct call *call);
+
+const char *info_state_name(enum raft_role role); /* Returns "leader", "follower" or "candidate". */
+/* These two write the JSON member `name`.  They write null if `id` is 0, or if `text` is NULL or
+ * empty. */
+void info_member_id(struct json *out, const char *name, raft_id id);
+void info_member_text(struct json *out, const char *name, const char *text);
+/* Writes the JSON member "cluster_id".  For a recovered or restored cluster, also writes "lineage",
+ * which tells the cluster from its predecessor. */
+void info_write_cluster(struct json *out, const struct identity *identity);
+void info_write_leader(struct json *out, const struct call *call, const struct node_status *status,
+                       const struct node_cluster *cluster);
+/* Returns NULL if the cluster has no member with this id. */
+const struct node_member *info_find_member(const struct node_cluster *cluster, raft_id id);
+/* Returns the member's name, or its raft address if it has not announced a name. */
+const char *info_member_label(const struct node_member *member);
+/* Returns when the earliest of this node's TLS certificates expires, in seconds since 1970.
+ * Returns 0 if the node has no certificate. */
+int64_t info_certificate_expiry(const struct api *api);
+/* An alarm is a condition of this node that needs an operator's attention.  holdfast-api(7)
+ * explains each alarm. */
+enum { ALARMS = 14 };
+struct alarm {
+    const char *name;
+    bool is_raised;
+};
+void alarms_of(const struct api *api, const struct node_status *status, struct alarm out[ALARMS]);
+void info_write_alarms(struct json *out, const struct api *api, const struct node_status *status);
+
+#endif

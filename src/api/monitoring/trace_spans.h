@@ -1,0 +1,13 @@
+/* trace_spans.h - records a span for each request, for distributed tracing. */
+#ifndef API_MONITORING_TRACE_SPANS_H
+#define API_MONITORING_TRACE_SPANS_H
+
+#include <stdint.h>
+
+struct call;
+
+/* Call these two functions only if the configuration has a tracer. */
+void spans_begin(struct call *call);
+void spans_end(const struct call *call, int status, uint64_t took_us);
+
+#endif

@@ -1,0 +1,115 @@
+/* respond.h - sends the response to a client's request: a result, a stream or an error.  A
+ * function that sends a complete response also frees the struct call. */
+#ifndef API_RESPOND_H
+#define API_RESPOND_H
+
+#include "http_worker.h"
+#include "problem.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/http.h>
+#include <holdfast/json.h>
+#include <holdfast/node.h>
+#include <holdfast/wire.h>
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+struct call;
+
+/* Sends a complete response, and ends the call.  If the body exceeds the memory limit for responses
+ * in flight, sends ERR_OVERLOADED instead. */
+void call_reply(struct call *call, int status, const char *content_type, struct slice body);
+/* Sends the JSON text in `out` with call_reply, and frees the buffer of `out`. */
+void call_reply_json(struct call *call, int status, struct json *out);
+/* Closes the outermost object in `out`, and then sends it with call_reply_json. */
+void call_reply_object(struct call *call, int status, struct json *out);
+/* Begins a 200 response whose body is sent in parts, with the additional headers in `more`.  `size`
+ * is the body's size, or HTTP_STREAM_LIVE if that is unknown.  Returns NULL if the client has
+ * disconnected.  In both cases the handler must still call call_end. */
+struct http_stream *call_reply_stream(struct call *call, const char *content_type,
+                                      const struct http_header *more, size_t n_more, uint64_t size,
+                                      const struct http_stream_events *events);
+/* Returns "https://" or "http://", for a URL that points a client to any node of the cluster.
+ * Assumes that all nodes accept the same scheme.  While TLS is optional, the client keeps the
+ * scheme of its request: `secure` says whether that request came through TLS. */
+const char *api_url_scheme(const struct api *api, bool secure);
+/* Formats call->etag as the value of an ETag header in `out`, and returns `out`. */
+const char *call_etag(const struct call *call, char out[ETAG_TEXT_MAX]);
+/* Records a response of `size` bytes in the metrics, the client's rate limit and the audit log.
+ * Only needed for a response that is not sent with call_reply*. */
+void call_record_response(struct call *call, int status, uint64_t size);
+/* Counts bytes of a streaming response against the client's limit on bytes per second. */
+void call_count_sent_bytes(struct call *call, uint64_t bytes);
+
+/* Describes an error response.  Every JSON error has a code, a message, a hint, "retryable" and an
+ * outcome.  The fields from `has_revision` on add optional members. */
+struct failure {
+    const struct problem *problem;
+    enum outcome outcome;
+    /* If true, the error is reported as not retryable, even if its code usually is. */
+    bool is_final;
+    /* If true, a write's condition failed, and `revision` is the key's current revision. */
+    bool has_revision;
+    uint64_t revision;
+    /* If true, `operation` is the zero-based index of the failed operation in a batch. */
+    bool has_operation;
+    uint32_t operation;
+    /* If true, a lock is taken, and `holder` is the value that its holder stored. */
+    bool has_holder;
+    struct slice holder;
+    /* The part of a transaction that failed ("if", "then" or "else"), or NULL. */
+    const char *branch;
+    struct slice key; /* The key of the failed operation in a batch or transaction, or empty. */
+    /* After ERR_COMPACTED, the oldest revision that can still be read.  Omitted if 0. */
+    uint64_t oldest_revision;
+    uint64_t oldest_time_ms; /* The time of `oldest_revision`.  Omitted if 0. */
+};
+
+/* Sends the error response, and ends the call.  So does each call_fail* function below. */
+void call_fail_with(struct call *call, const struct failure *failure);
+/* Sends `problem` as an error that tells the client that nothing was applied. */
+void call_fail(struct call *call, const struct problem *problem);
+/* Like call_fail, but builds the problem from an error code, a hint and a printf-style message. */
+void call_reject(struct call *call, enum err err, const char *hint, const char *format, ...)
+    __attribute__((format(printf, 4, 5)));
+/* Like call_fail.  If the problem is ERR_BAD_REQUEST and has no hint, `example` (a valid request)
+ * becomes its hint. */
+void call_fail_example(struct call *call, struct problem *problem, const char *example);
+/* Sends an error with an explicit outcome, for a write that was applied or may have been
+ * applied. */
+void call_fail_outcome(struct call *call, enum outcome outcome, enum err err, const char *hint,
+                       const char *message);
+void call_fail_err(struct call *call, enum err err, const char *message);
+/* Sends the error with which the node has completed call->op.  If the request asked for redirects
+ * and another node leads, sends a redirect to the leader instead. */
+void call_fail_op(struct call *call);
+/* Fills `problem` with the cause and the remedy, after call->op has failed with ERR_NO_SPACE. */
+void call_explain_no_space(const struct call *call, struct problem *problem);
+/* If call->op has failed, sends its error, which ends the call, and returns true. */
+bool call_op_failed(struct call *call);
+/* Writes `problem` as a JSON error object, for the end of a stream whose status 200 has already
+ * been sent. */
+void call_write_problem(struct json *out, const struct problem *problem, uint64_t oldest_revision);
+/* Answers a call that is still open at shutdown with ERR_SHUTTING_DOWN, and ends it. */
+void call_abandon(struct call *call);
+
+/* Adds Holdfast-Node, Holdfast-Leader and Holdfast-Revision to `headers`. */
+void reply_common_headers(const struct worker *worker, bool secure,
+                          const struct node_status *status, struct reply_headers *headers);
+void reply_write_time(struct json *out, const char *name,
+                      /* Writes a time as the JSON member `name`.  Omits the member if `time_ms` is
+                       * 0. */
+                      uint64_t time_ms);
+/* Writes the JSON body of an error that the HTTP server reports before any handler runs, such as a
+ * malformed request. */
+http_error_body_fn reply_error_body;
+
+/* Returns the route label that metrics show for worker->counts[row]. */
+const char *reply_row_name(const struct api *api, size_t row);
+/* The HTTP statuses that the metrics count separately.  The last slot counts all other statuses. */
+extern const int reply_statuses[STATUS_SLOTS];
+
+#endif

@@ -1,0 +1,39 @@
+/* kv.h - the REST handlers that read, write and delete keys, and the checks of a request that
+ * other handlers share with them. */
+#ifndef API_REST_KV_H
+#define API_REST_KV_H
+
+#include <cjson/cJSON.h>
+#include <stdbool.h>
+#include <stddef.h>
+
+struct call;
+struct http_request;
+struct problem;
+
+/* Handles GET /kv/{key}.  list_get also passes GET /kv?key= on to this function. */
+void kv_get(struct call *call);
+void kv_put(struct call *call);
+/* Handles POST /touch, which restarts a key's time to live without changing its value. */
+void kv_touch(struct call *call);
+void kv_delete(struct call *call);
+/* Handles DELETE /kv, which takes either ?key= or ?prefix=. */
+void kv_collection_delete(struct call *call);
+
+/* Returns true if the request's Accept header lists the media type `type`. */
+bool kv_accepts(const struct http_request *request, const char *type);
+/* Sends the error of a failed OP_GET, OP_LIST or call_resolve.  If the requested revision is
+ * compacted or in the future, the message names the oldest or the latest revision. */
+void kv_fail_read(struct call *call);
+/* Returns false, with the error in `problem`, if the request's body is compressed. */
+bool kv_body_is_plain(const struct call *call, struct problem *problem);
+/* Parses the request's body as a JSON object, which the caller frees with cJSON_Delete.  Returns
+ * NULL, with the error in `problem`, if the body is compressed or invalid. */
+struct cJSON *kv_parse_body(struct call *call, struct problem *problem);
+/* Returns false, with the error in `problem`, if `size` decoded bytes of keys and values exceed
+ * --max-request-size.  `subject` begins the message, as in "the value has".  A request that passes
+ * this check always fits into one log entry. */
+bool kv_request_fits(const struct call *call, const char *subject, size_t size,
+                     struct problem *problem);
+
+#endif
