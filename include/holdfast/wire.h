@@ -294,7 +294,7 @@ struct blob *command_encode_keep_lease(uint64_t id, bool readonly);
 struct blob *command_encode_renew_lease(uint64_t id);
 struct blob *command_encode_jump(uint64_t min_revision); /* 0..JUMP_REVISION_MAX */
 /* 1..LEASE_TTL_MAX_MS.  Also times the new leases up to the entry `granted`, which is not 0. */
-struct blob *command_encode_lease_time(uint64_t elapsed_ms, raft_index granted);
+struct blob *command_encode_lease_time(uint64_t elapsed_ms, raft_index granted_up_to);
 
 /* Decode a COMMAND_SET_ROLE or COMMAND_SET_TOKEN; slices borrow from `bytes`.  False if invalid. */
 bool role_decode(struct slice bytes, struct auth_role *out);

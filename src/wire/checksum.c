@@ -35,7 +35,9 @@ static XXH3_state_t *state(struct checksum_stream *stream)
 struct checksum_stream *checksum_stream_new(void)
 {
     XXH3_state_t *stream = XXH3_createState();
-    ASSERT(stream != NULL && XXH3_64bits_reset(stream) == XXH_OK);
+    ASSERT(stream != NULL);
+    XXH_errorcode code = XXH3_64bits_reset(stream);
+    ASSERT(code == XXH_OK);
     return (struct checksum_stream *)stream;
 }
 

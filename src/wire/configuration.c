@@ -54,11 +54,23 @@ bool configuration_valid(const struct configuration *configuration)
     for (uint32_t i = 0; i < members->n; i++) {
         if (!member_valid(configuration, i))
             return false;
-        voters += members->at[i].voter;
-        old_voters += members->at[i].old_voter;
+        if (members->at[i].voter)
+            voters++;
+        if (members->at[i].old_voter)
+            old_voters++;
     }
-    return voters > 0 && voters <= VOTERS_MAX && old_voters <= VOTERS_MAX &&
-           members->joint == (old_voters > 0) && raft_witnesses_are_valid(members);
+    if (voters == 0 || voters > VOTERS_MAX || old_voters > VOTERS_MAX)
+        return false;
+    return members->joint == (old_voters > 0) && raft_witnesses_are_valid(members);
+}
+
+static uint8_t member_flags(const struct configuration *configuration, uint32_t i)
+{
+    const struct raft_member *member = &configuration->members.at[i];
+    return (
+        uint8_t)(flag_if(member->voter, FLAG_VOTER) | flag_if(member->old_voter, FLAG_OLD_VOTER) |
+                 flag_if(member->leaving, FLAG_LEAVING) | flag_if(member->witness, FLAG_WITNESS) |
+                 flag_if(configuration->stays[i], FLAG_STAYS));
 }
 
 struct blob *configuration_encode(const struct configuration *configuration)
@@ -80,11 +92,7 @@ struct blob *configuration_encode(const struct configuration *configuration)
         struct slice address = slice_text(configuration->raft_addr[i]);
         write_u64(&writer, member->id);
         write_u64(&writer, configuration->replaces[i]);
-        write_u8(
-            &writer,
-            (uint8_t)((member->voter ? FLAG_VOTER : 0) | (member->old_voter ? FLAG_OLD_VOTER : 0) |
-                      (member->leaving ? FLAG_LEAVING : 0) | (member->witness ? FLAG_WITNESS : 0) |
-                      (configuration->stays[i] ? FLAG_STAYS : 0)));
+        write_u8(&writer, member_flags(configuration, i));
         write_zeros(&writer, 5);
         write_u16(&writer, (uint16_t)address.size);
         write_slice(&writer, address);
@@ -114,7 +122,8 @@ static bool read_member(struct reader *reader, struct configuration *out, uint32
     member->leaving = flags & FLAG_LEAVING;
     member->witness = flags & FLAG_WITNESS;
     out->stays[i] = flags & FLAG_STAYS;
-    return member->incarnation != 0 || !(member->voter || member->old_voter);
+    bool needs_incarnation = member->voter || member->old_voter;
+    return member->incarnation != 0 || !needs_incarnation;
 }
 
 enum err configuration_decode(struct slice bytes, struct configuration *out)
@@ -145,19 +154,27 @@ int configuration_slot(const struct configuration *configuration, raft_id id)
     return -1;
 }
 
+/* ---- rosters: an index, then the configuration and each announcement, each after its length */
+
+enum { PART_LENGTH_SIZE = 4 };
+
+static void write_part(struct writer *writer, struct slice part)
+{
+    write_u32(writer, (uint32_t)part.size);
+    write_slice(writer, part);
+}
+
 struct blob *roster_encode(const struct roster *roster)
 {
-    size_t size = 8 + 4 + roster->configuration.size;
+    size_t size = sizeof(raft_index) + PART_LENGTH_SIZE + roster->configuration.size;
     for (uint32_t i = 0; i < roster->n; i++)
-        size += 4 + roster->announcements[i].size;
+        size += PART_LENGTH_SIZE + roster->announcements[i].size;
     struct blob *blob = blob_new(size);
     struct writer writer = writer_of(blob->data, size);
     write_u64(&writer, roster->index);
-    for (uint32_t i = 0; i <= roster->n; i++) {
-        struct slice part = i == 0 ? roster->configuration : roster->announcements[i - 1];
-        write_u32(&writer, (uint32_t)part.size);
-        write_slice(&writer, part);
-    }
+    write_part(&writer, roster->configuration);
+    for (uint32_t i = 0; i < roster->n; i++)
+        write_part(&writer, roster->announcements[i]);
     return blob;
 }
 

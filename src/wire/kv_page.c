@@ -33,7 +33,7 @@ static void add_item(struct kv_page *page, const struct kv_item *item, unsigned 
     write_u64(&writer, item->version);
     write_u64(&writer, item->lease);
     write_u16(&writer, (uint16_t)item->key.size);
-    write_u16(&writer, (uint16_t)(flags | (has_value ? FLAG_HAS_VALUE : 0u)));
+    write_u16(&writer, (uint16_t)(flags | flag_if(has_value, FLAG_HAS_VALUE)));
     write_u32(&writer, has_value ? (uint32_t)item->value.size : item->value_size);
     write_slice(&writer, item->key);
     write_slice(&writer, item->value);
@@ -77,8 +77,10 @@ static bool take_item(struct slice *items, struct kv_item *out, unsigned *flags)
     out->value_size = read_u32(&reader);
     out->key = read_slice(&reader, key_size);
     out->value = read_slice(&reader, *flags & FLAG_HAS_VALUE ? out->value_size : 0);
-    if (reader.bad || key_size == 0 || key_size > KEY_SIZE_MAX ||
-        out->value_size > VALUE_SIZE_MAX || *flags > (FLAG_HAS_VALUE | FLAG_PREVIOUS_FOLLOWS))
+    bool sizes_valid =
+        key_size > 0 && key_size <= KEY_SIZE_MAX && out->value_size <= VALUE_SIZE_MAX;
+    bool flags_valid = *flags <= (FLAG_HAS_VALUE | FLAG_PREVIOUS_FOLLOWS);
+    if (reader.bad || !sizes_valid || !flags_valid)
         return false;
     *items = slice_of(reader.at, reader.left);
     return true;
@@ -95,7 +97,8 @@ static bool next_item(const struct kv_page *page, size_t *at, struct kv_item *ou
     if (*at >= page->size)
         return false;
     struct slice rest = slice_of(page->bytes + *at, page->size - *at);
-    ASSERT(take_item(&rest, out, flags));
+    bool valid = take_item(&rest, out, flags);
+    ASSERT(valid);
     *at = page->size - rest.size;
     return true;
 }

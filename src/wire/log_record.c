@@ -12,7 +12,7 @@
 #include <holdfast/raft.h>
 #include <holdfast/wire.h>
 
-enum { CHECKED_HEADER_SIZE = RECORD_HEADER_SIZE - 8 };
+enum { CHECKSUM_SIZE = 8, CHECKED_HEADER_SIZE = RECORD_HEADER_SIZE - CHECKSUM_SIZE };
 
 static uint64_t record_checksum(raft_index index, const unsigned char *header, struct slice payload)
 {
@@ -90,9 +90,10 @@ const char *record_unknown_part(const struct record *record)
         return "an unknown type";
     if (record->kind == RAFT_DATA && !command_decode_entry(record->payload, ops, &command))
         return "an unknown command";
-    enum err err =
-        record->kind == RAFT_MEMBERS ? configuration_decode(record->payload, &configuration) : OK;
-    return err == OK            ? NULL
-           : err == ERR_FOREIGN ? "a higher cluster version"
-                                : "an unknown kind of configuration";
+    if (record->kind != RAFT_MEMBERS)
+        return NULL;
+    enum err err = configuration_decode(record->payload, &configuration);
+    if (err == OK)
+        return NULL;
+    return err == ERR_FOREIGN ? "a higher cluster version" : "an unknown kind of configuration";
 }

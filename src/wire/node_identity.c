@@ -15,6 +15,8 @@
 #include <string.h>
 #include <unistr.h>
 
+enum { PORT_DIGITS_MAX = 5 };
+
 raft_id id_of_address(const char *raft_addr)
 {
     raft_id id = checksum(0, slice_text(raft_addr));
@@ -38,11 +40,11 @@ uint64_t cluster_id_of(const raft_id *ids, uint32_t n)
         sorted[at] = ids[i];
     }
 
-    unsigned char bytes[MEMBERS_MAX * 8];
+    unsigned char bytes[MEMBERS_MAX * sizeof(raft_id)];
     struct writer writer = writer_of(bytes, sizeof bytes);
     for (uint32_t i = 0; i < n; i++)
         write_u64(&writer, sorted[i]);
-    uint64_t cluster = checksum(0, slice_of(bytes, (size_t)n * 8));
+    uint64_t cluster = checksum(0, slice_of(bytes, n * sizeof(raft_id)));
     return cluster != 0 ? cluster : 1;
 }
 
@@ -109,17 +111,18 @@ static bool host_valid(const unsigned char *host, size_t size)
 bool address_valid(struct slice address)
 {
     const unsigned char *bytes = address.data;
-    size_t colon = address.size;
     if (address.size > ADDRESS_MAX)
         return false;
-    while (colon > 0 && bytes[colon - 1] != ':')
-        colon--;
-    if (colon == 0) /* no colon; otherwise it is at colon - 1 */
+    size_t port_start = address.size;
+    while (port_start > 0 && bytes[port_start - 1] != ':')
+        port_start--;
+    if (port_start == 0)
         return false;
 
-    size_t digits = address.size - colon;
+    size_t host_size = port_start - 1;
+    struct slice digits = slice_of(bytes + port_start, address.size - port_start);
     uint64_t port;
-    if (digits > 5 || !slice_number(slice_of(bytes + colon, digits), &port))
+    if (digits.size > PORT_DIGITS_MAX || !slice_number(digits, &port))
         return false;
-    return port <= UINT16_MAX && host_valid(bytes, colon - 1);
+    return port <= UINT16_MAX && host_valid(bytes, host_size);
 }

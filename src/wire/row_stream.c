@@ -50,7 +50,8 @@ bool row_stream_next(struct slice *rows, struct stream_row *row)
 {
     if (rows->size < ROW_HEADER_SIZE)
         return false;
-    uint64_t key_size = take_number(rows, 2), value_size = take_number(rows, 4);
+    uint64_t key_size = take_number(rows, 2);
+    uint64_t value_size = take_number(rows, 4);
     if (key_size == 0 || key_size > ROW_STREAM_KEY_MAX || key_size + value_size > rows->size)
         return false;
     row->key = take_bytes(rows, key_size);
@@ -68,7 +69,7 @@ static unsigned char *extend(struct row_stream *stream, size_t size)
     return stream->buf + stream->size - size;
 }
 
-static void advance(struct row_stream *stream, struct slice piece, uint64_t sum)
+static void finish_piece(struct row_stream *stream, struct slice piece, uint64_t sum)
 {
     if (stream->sum != NULL)
         checksum_stream_add(stream->sum, piece);
@@ -102,9 +103,9 @@ static enum err emit_piece(struct row_encoder *encoder, bool has_rows)
     struct slice piece = slice_of(stream->buf, stream->size), body = piece;
     struct stream_row first = { .table = stream->table };
     take_bytes(&body, BLOCK_HEADER_SIZE);
-    has_rows = has_rows && row_stream_next(&body, &first);
-    enum err err = encoder->emit(encoder->arg, piece, has_rows ? &first : NULL);
-    advance(stream, piece, sum);
+    bool has_first = has_rows && row_stream_next(&body, &first);
+    enum err err = encoder->emit(encoder->arg, piece, has_first ? &first : NULL);
+    finish_piece(stream, piece, sum);
     return err;
 }
 
@@ -142,13 +143,16 @@ enum err row_encoder_add(struct row_encoder *encoder, const struct stream_row *r
 {
     struct row_stream *stream = &encoder->stream;
     size_t size = ROW_HEADER_SIZE + row->key.size + row->value.size;
-    enum err err = size <= BODY_MAX - BLOCK_BYTES ? enter_table(encoder, row->table) : ERR_CORRUPT;
+    if (size > BODY_MAX - BLOCK_BYTES)
+        return ERR_CORRUPT;
+    enum err err = enter_table(encoder, row->table);
     if (err != OK)
         return err;
     unsigned char *out = extend(stream, size);
     little_endian_put(out, row->key.size, 2);
     little_endian_put(out + 2, row->value.size, 4);
-    slice_copy(slice_copy(out + ROW_HEADER_SIZE, row->key), row->value);
+    slice_copy(out + ROW_HEADER_SIZE, row->key);
+    slice_copy(out + ROW_HEADER_SIZE + row->key.size, row->value);
     stream->rows++;
     return stream->size >= BLOCK_BYTES ? row_encoder_end_block(encoder) : OK;
 }
@@ -192,7 +196,7 @@ static enum err decode_trailer(struct row_decoder *decoder, struct slice body)
     static const char zeros[ROW_STREAM_ALIGNMENT];
     struct row_stream *stream = &decoder->stream;
     if (body.size < TOTALS_SIZE || take_number(&body, 8) != stream->rows)
-        return refuse(decoder, "the trailer has another count of rows");
+        return refuse(decoder, "the trailer has a different number of rows");
     decoder->digest = take_number(&body, 8);
     if (!slice_equal(body, slice_of(zeros, trailer_padding(stream))))
         return refuse(decoder, "the trailer is malformed");
@@ -229,14 +233,15 @@ static enum err decode_block(struct row_decoder *decoder, struct slice body)
 static enum err decode_piece(struct row_decoder *decoder, struct slice piece)
 {
     struct row_stream *stream = &decoder->stream;
-    struct slice rest = piece, bytes = take_bytes(&rest, piece.size - CHECKSUM_SIZE);
+    struct slice rest = piece;
+    struct slice bytes = take_bytes(&rest, piece.size - CHECKSUM_SIZE);
     uint64_t sum = take_number(&rest, CHECKSUM_SIZE);
     if (sum != checksum(stream->seed, bytes))
         return refuse(decoder, "the block there does not match its checksum");
     enum err err =
         stream->offset == 0 ? decode_header(decoder, bytes) : decode_block(decoder, bytes);
     if (err == OK)
-        advance(stream, piece, sum);
+        finish_piece(stream, piece, sum);
     return err;
 }
 
@@ -245,15 +250,18 @@ static uint64_t piece_size(const struct row_stream *stream, struct slice start)
 {
     if (stream->offset == 0)
         return HEADER_SIZE;
-    return BLOCK_HEADER_SIZE + (start.size >= 4 ? take_number(&start, 4) : 0) + CHECKSUM_SIZE;
+    uint64_t body_size = start.size >= 4 ? take_number(&start, 4) : 0;
+    return BLOCK_HEADER_SIZE + body_size + CHECKSUM_SIZE;
 }
 
 /* Before any checksum, so that a file of another kind is named as such. */
 static enum err check_magic(struct row_decoder *decoder, struct slice bytes)
 {
     uint64_t at = decoder->stream.offset + decoder->stream.size;
-    if (at >= MAGIC_SIZE || bytes.size == 0 ||
-        memcmp(bytes.data, &ROW_STREAM_MAGIC[at], MIN(bytes.size, MAGIC_SIZE - at)) == 0)
+    if (at >= MAGIC_SIZE || bytes.size == 0)
+        return OK;
+    size_t size = MIN(bytes.size, MAGIC_SIZE - at);
+    if (memcmp(bytes.data, &ROW_STREAM_MAGIC[at], size) == 0)
         return OK;
     snprintf(decoder->fault, sizeof decoder->fault,
              "is not a Holdfast backup, or is damaged at byte 0");
@@ -265,21 +273,21 @@ enum err row_decoder_feed(struct row_decoder *decoder, struct slice bytes)
     struct row_stream *stream = &decoder->stream;
     enum err err = check_magic(decoder, bytes);
     while (err == OK && bytes.size > 0) {
-        struct slice held = slice_of(stream->buf, stream->size);
-        uint64_t size = piece_size(stream, held.size > 0 ? held : bytes);
+        struct slice buffered = slice_of(stream->buf, stream->size);
+        uint64_t size = piece_size(stream, buffered.size > 0 ? buffered : bytes);
         if (decoder->ended)
             return refuse(decoder, "more bytes follow the trailer");
         if (size > BLOCK_HEADER_SIZE + BODY_MAX + CHECKSUM_SIZE)
             return refuse(decoder, "the block there is too large");
-        if (held.size == 0 && size <= bytes.size) {
+        if (buffered.size == 0 && size <= bytes.size) {
             err = decode_piece(decoder, take_bytes(&bytes, size));
             continue;
         }
-        struct slice part = take_bytes(&bytes, MIN(size - held.size, bytes.size));
+        struct slice part = take_bytes(&bytes, MIN(size - buffered.size, bytes.size));
         slice_copy(extend(stream, part.size), part);
-        held = slice_of(stream->buf, stream->size);
-        if (held.size == piece_size(stream, held))
-            err = decode_piece(decoder, held);
+        buffered = slice_of(stream->buf, stream->size);
+        if (buffered.size == piece_size(stream, buffered))
+            err = decode_piece(decoder, buffered);
     }
     return err;
 }

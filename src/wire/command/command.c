@@ -12,13 +12,13 @@
 #include <holdfast/panic.h>
 #include <holdfast/wire.h>
 
-enum { ANNOUNCE_HEADER_SIZE = 16 };
+enum { ANNOUNCE_HEADER_SIZE = 16, NUMBERS_HEADER_SIZE = 8 };
 
 /* ---- commands that consist of a type, seven zeros and up to two numbers */
 
 static struct blob *encode_numbers(enum command_type type, const uint64_t *numbers, size_t n)
 {
-    struct blob *blob = blob_new(8 + 8 * n);
+    struct blob *blob = blob_new(NUMBERS_HEADER_SIZE + n * sizeof *numbers);
     struct writer writer = writer_of(blob->data, blob->size);
     write_u8(&writer, (uint8_t)type);
     write_zeros(&writer, 7);
@@ -158,10 +158,12 @@ enum err command_decode(struct slice bytes, struct kv_op *ops, struct command *o
 {
     struct command_header header;
     struct slice body = command_split(bytes, &header);
-    if (body.size == 0 || bytes.size > COMMAND_SIZE_MAX || decode_body(body, ops, out) != OK ||
-        !header_fits_type(&header, out->type))
+    if (body.size == 0 || bytes.size > COMMAND_SIZE_MAX)
         return ERR_CORRUPT;
-    out->version = version_of_command(*(const unsigned char *)body.data, out);
+    if (decode_body(body, ops, out) != OK || !header_fits_type(&header, out->type))
+        return ERR_CORRUPT;
+    enum command_type encoded_type = *(const unsigned char *)body.data;
+    out->version = version_of_command(encoded_type, out);
     if (out->version > cluster_version_supported())
         return ERR_CORRUPT;
     out->as = header.token;

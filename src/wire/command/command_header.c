@@ -18,15 +18,15 @@ enum {
 
 static unsigned parts_of(const struct command_header *header)
 {
-    return (header->has_identity ? PART_IDENTITY : 0u) |
-           (idempotency_is_given(&header->idempotency) ? PART_IDEMPOTENCY : 0u);
+    return flag_if(header->has_identity, PART_IDENTITY) |
+           flag_if(idempotency_is_given(&header->idempotency), PART_IDEMPOTENCY);
 }
 
 static bool idempotency_valid(const struct idempotency *idempotency)
 {
-    return (idempotency->key.size > 0 ? idempotency_key_valid(idempotency->key)
-                                      : idempotency->done.size > 0) &&
-           idempotency_done_valid(idempotency->done) &&
+    if (idempotency->key.size > 0 && !idempotency_key_valid(idempotency->key))
+        return false;
+    return idempotency_is_given(idempotency) && idempotency_done_valid(idempotency->done) &&
            idempotency->window_ms <= IDEMPOTENCY_WINDOW_MAX_MS;
 }
 
@@ -34,7 +34,9 @@ static struct blob *join(const struct command_header *header, struct slice body)
 {
     const struct idempotency *idempotency = &header->idempotency;
     unsigned parts = parts_of(header);
-    size_t size = START_SIZE + (parts & PART_IDENTITY ? IDENTITY_SIZE : 0u) + body.size;
+    size_t size = START_SIZE + body.size;
+    if (parts & PART_IDENTITY)
+        size += IDENTITY_SIZE;
     if (parts & PART_IDEMPOTENCY)
         size += IDEMPOTENCY_SIZE + idempotency->key.size + idempotency->done.size;
 
@@ -70,7 +72,8 @@ static bool read_header(struct reader *reader, struct command_header *out)
     }
     if (parts & PART_IDEMPOTENCY) {
         struct idempotency *idempotency = &out->idempotency;
-        size_t key_size = read_u8(reader), done_size = read_u16(reader);
+        size_t key_size = read_u8(reader);
+        size_t done_size = read_u16(reader);
         idempotency->window_ms = read_u32(reader);
         idempotency->fingerprint = read_u64(reader);
         idempotency->key = read_slice(reader, key_size);
@@ -78,8 +81,9 @@ static bool read_header(struct reader *reader, struct command_header *out)
         if (!idempotency_valid(idempotency))
             return false;
     }
-    return !reader->bad && parts != 0 && parts == parts_of(out) &&
-           (out->token != 0 || out->generation == 0);
+    bool parts_valid = parts != 0 && parts == parts_of(out);
+    bool identity_valid = out->token != 0 || out->generation == 0;
+    return !reader->bad && parts_valid && identity_valid;
 }
 
 struct slice command_split(struct slice command, struct command_header *header)

@@ -7,7 +7,7 @@
 
 #include <string.h>
 
-enum { ANSWER_HEADER_SIZE = 24, OWNER_SIZE = 8 };
+enum { RESULT_ROW_HEADER_SIZE = 24, OWNER_SIZE = 8 };
 
 bool idempotency_key_valid(struct slice key)
 {
@@ -22,9 +22,10 @@ bool idempotency_next_done(struct slice *done, struct slice *key)
 {
     if (done->size == 0)
         return false;
-    const char *begin = done->data, *space = memchr(begin, ' ', done->size);
+    const char *begin = done->data;
+    const char *space = memchr(begin, ' ', done->size);
     *key = slice_of(begin, space != NULL ? (size_t)(space - begin) : done->size);
-    size_t used = key->size + (space != NULL);
+    size_t used = space != NULL ? key->size + 1 : key->size;
     *done = slice_of(begin + used, done->size - used);
     return true;
 }
@@ -52,7 +53,7 @@ struct slice idempotency_row_key(uint64_t owner, struct slice key,
 
 struct blob *idempotency_row_encode(const struct idempotency_row *row)
 {
-    struct blob *blob = blob_new(ANSWER_HEADER_SIZE + row->result.size);
+    struct blob *blob = blob_new(RESULT_ROW_HEADER_SIZE + row->result.size);
     struct writer writer = writer_of(blob->data, blob->size);
     write_u64(&writer, row->fingerprint);
     write_u64(&writer, row->since_ms);
@@ -65,7 +66,7 @@ struct blob *idempotency_row_encode(const struct idempotency_row *row)
 bool idempotency_row_decode(struct slice key, struct slice value, struct idempotency_row *out)
 {
     struct reader name = reader_of(key), reader = reader_of(value);
-    bool is_answer = read_u8(&name) == IDEMPOTENCY_ROW;
+    bool is_result_row = read_u8(&name) == IDEMPOTENCY_ROW;
     out->owner = read_u64(&name);
     out->key = read_slice(&name, name.left);
     out->fingerprint = read_u64(&reader);
@@ -73,7 +74,7 @@ bool idempotency_row_decode(struct slice key, struct slice value, struct idempot
     out->window_ms = read_u32(&reader);
     read_zeros(&reader, 4);
     out->result = read_slice(&reader, reader.left);
-    return is_answer && !reader.bad && idempotency_key_valid(out->key);
+    return is_result_row && !reader.bad && idempotency_key_valid(out->key);
 }
 
 void idempotency_clock_encode(const struct idempotency_clock *clock,

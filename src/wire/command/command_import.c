@@ -57,8 +57,9 @@ static bool changes_valid(const struct import_step *step)
     uint64_t last = step->revision;
     for (int n = 0; n < IMPORT_ITEMS_MAX && kv_items_next(&changes, &change); n++) {
         bool is_in_order = change.revision == last + 1 || (n > 0 && change.revision == last);
-        if (!change_valid(&change) ||
-            !(step->action == IMPORT_LOAD ? change.revision <= step->revision : is_in_order))
+        bool revision_valid =
+            step->action == IMPORT_LOAD ? change.revision <= step->revision : is_in_order;
+        if (!change_valid(&change) || !revision_valid)
             return false;
         last = change.revision;
     }

@@ -18,27 +18,33 @@
 
 enum { HEADER_SIZE = 4, OP_HEADER_SIZE = 8 };
 
-static unsigned field_if(bool is_set, unsigned field)
-{
-    return is_set ? field : 0;
-}
+/* An operation begins with a byte that holds its type, scope and condition.  Its 16 bits of options
+ * hold the aspect, the relation, and the bits of FIELDS_IN_OPTIONS. */
+enum {
+    TYPE_MASK = 0x0f,
+    SCOPE_SHIFT = 4,
+    SCOPE_MASK = 0x03,
+    CONDITION_SHIFT = 6,
+    ASPECT_MASK = 0x0f,
+    RELATION_SHIFT = 4,
+    RELATION_MASK = 0x0f,
+};
 
 unsigned command_op_fields(const struct kv_op *op)
 {
     unsigned options =
-        field_if(op->keep_value, FIELD_KEEP_VALUE) | field_if(op->keep_lease, FIELD_KEEP_LEASE) |
-        field_if(op->deferrable, FIELD_DEFERRABLE) | field_if(op->dry_run, FIELD_DRY_RUN) |
-        field_if(op->holds_if_empty, FIELD_HOLDS_IF_EMPTY) | field_if(op->has_min, FIELD_MIN) |
-        field_if(op->has_max, FIELD_MAX) |
-        field_if(op->aspect != 0 || op->relation != 0, FIELD_COMPARISON);
-    return options | field_if(options != 0, FIELD_OPTIONS) |
-           field_if(op->number != 0, FIELD_NUMBER) | field_if(op->revision != 0, FIELD_REVISION) |
-           field_if(op->lease != 0, FIELD_LEASE) | field_if(op->ttl_ms != 0, FIELD_TTL) |
-           field_if(op->as_of != 0, FIELD_AS_OF) | field_if(op->end.size > 0, FIELD_END) |
-           field_if(op->skip != 0, FIELD_SKIP) | field_if(op->key.size > 0, FIELD_KEY) |
-           field_if(op->value.size > 0, FIELD_VALUE) |
-           field_if(op->scope != SCOPE_KEY, FIELD_SCOPE) |
-           field_if(op->condition != CONDITION_NONE, FIELD_CONDITION);
+        flag_if(op->keep_value, FIELD_KEEP_VALUE) | flag_if(op->keep_lease, FIELD_KEEP_LEASE) |
+        flag_if(op->deferrable, FIELD_DEFERRABLE) | flag_if(op->dry_run, FIELD_DRY_RUN) |
+        flag_if(op->holds_if_empty, FIELD_HOLDS_IF_EMPTY) | flag_if(op->has_min, FIELD_MIN) |
+        flag_if(op->has_max, FIELD_MAX) |
+        flag_if(op->aspect != 0 || op->relation != 0, FIELD_COMPARISON);
+    return options | flag_if(options != 0, FIELD_OPTIONS) | flag_if(op->number != 0, FIELD_NUMBER) |
+           flag_if(op->revision != 0, FIELD_REVISION) | flag_if(op->lease != 0, FIELD_LEASE) |
+           flag_if(op->ttl_ms != 0, FIELD_TTL) | flag_if(op->as_of != 0, FIELD_AS_OF) |
+           flag_if(op->end.size > 0, FIELD_END) | flag_if(op->skip != 0, FIELD_SKIP) |
+           flag_if(op->key.size > 0, FIELD_KEY) | flag_if(op->value.size > 0, FIELD_VALUE) |
+           flag_if(op->scope != SCOPE_KEY, FIELD_SCOPE) |
+           flag_if(op->condition != CONDITION_NONE, FIELD_CONDITION);
 }
 
 /* ---- validity */
@@ -46,17 +52,17 @@ unsigned command_op_fields(const struct kv_op *op)
 /* The fields that its type and scope use. */
 static unsigned fields_allowed(const struct kv_op *op)
 {
-    bool single = op->scope == SCOPE_KEY;
-    unsigned keys = FIELD_KEY | FIELD_SCOPE | field_if(op->scope == SCOPE_RANGE, FIELD_END);
-    unsigned condition = field_if(single, FIELD_CONDITION) |
-                         field_if(op->condition == CONDITION_REVISION, FIELD_REVISION);
-    unsigned expiry = FIELD_LEASE | field_if(op->lease != 0, FIELD_TTL);
+    bool is_one_key = op->scope == SCOPE_KEY;
+    unsigned keys = FIELD_KEY | FIELD_SCOPE | flag_if(op->scope == SCOPE_RANGE, FIELD_END);
+    unsigned condition = flag_if(is_one_key, FIELD_CONDITION) |
+                         flag_if(op->condition == CONDITION_REVISION, FIELD_REVISION);
+    unsigned expiry = FIELD_LEASE | flag_if(op->lease != 0, FIELD_TTL);
 
     switch (op->type) {
     case KV_SET:
-        return FIELD_KEY | condition | field_if(!op->keep_value, FIELD_VALUE) |
-               field_if(!op->keep_lease, FIELD_LEASE) | field_if(op->lease != 0, FIELD_TTL) |
-               field_if(op->condition == CONDITION_EXISTS, FIELD_KEEP_VALUE) | FIELD_KEEP_LEASE;
+        return FIELD_KEY | condition | flag_if(!op->keep_value, FIELD_VALUE) |
+               flag_if(!op->keep_lease, FIELD_LEASE) | flag_if(op->lease != 0, FIELD_TTL) |
+               flag_if(op->condition == CONDITION_EXISTS, FIELD_KEEP_VALUE) | FIELD_KEEP_LEASE;
     case KV_TOUCH:
         return FIELD_KEY | condition | FIELD_TTL;
     case KV_ADD:
@@ -66,10 +72,10 @@ static unsigned fields_allowed(const struct kv_op *op)
         return keys | condition;
     case KV_GET:
         return keys | (op->deferrable ? FIELD_DEFERRABLE | FIELD_AS_OF
-                                      : condition | field_if(!single, FIELD_NUMBER));
+                                      : condition | flag_if(!is_one_key, FIELD_NUMBER));
     case KV_GUARD:
         return keys | FIELD_COMPARISON | FIELD_SKIP |
-               field_if(!single && op->aspect != ASPECT_COUNT, FIELD_HOLDS_IF_EMPTY) |
+               flag_if(!is_one_key && op->aspect != ASPECT_COUNT, FIELD_HOLDS_IF_EMPTY) |
                (op->aspect == ASPECT_VALUE ? FIELD_VALUE : FIELD_NUMBER);
     case KV_SKIP:
         return FIELD_SKIP;
@@ -78,7 +84,7 @@ static unsigned fields_allowed(const struct kv_op *op)
     case KV_APPEND:
         return keys | FIELD_VALUE | expiry;
     case KV_POP:
-        return keys | field_if(op->to.size > 0, FIELD_END | FIELD_VALUE | expiry);
+        return keys | flag_if(op->to.size > 0, FIELD_END | FIELD_VALUE | expiry);
     case KV_IMPORT:
         break;
     }
@@ -106,9 +112,9 @@ static bool queue_op_valid(const struct kv_op *op)
 }
 
 /* `left` of the program's `n` operations follow it. */
-static bool op_valid(const struct kv_op *op, unsigned fields, uint32_t left, uint32_t n)
+static bool op_valid(const struct kv_op *op, unsigned fields, uint32_t n_following, uint32_t n)
 {
-    bool single = op->scope == SCOPE_KEY;
+    bool is_one_key = op->scope == SCOPE_KEY;
     if (op->type < KV_SET || op->type > KV_TOUCH || op->scope > SCOPE_RANGE ||
         op->condition > CONDITION_EXISTS)
         return false;
@@ -122,13 +128,14 @@ static bool op_valid(const struct kv_op *op, unsigned fields, uint32_t left, uin
         return false;
     if ((op->ttl_ms != 0 || op->type == KV_TOUCH) && !lease_ttl_valid(op->ttl_ms))
         return false;
-    if (op->type == KV_GET && !single && !op->deferrable &&
+    if (op->type == KV_GET && !is_one_key && !op->deferrable &&
         (op->number < 1 || op->number > PAGE_KEYS_MAX))
         return false;
+    if (is_one_key && op->type != KV_SKIP && op->key.size == 0)
+        return false;
     /* The end is one byte longer than a key if the range ends just after that key. */
-    return op->skip <= left && op->key.size >= (single && op->type != KV_SKIP) &&
-           op->key.size <= KEY_SIZE_MAX && op->end.size <= KEY_SIZE_MAX + 1 &&
-           op->value.size <= VALUE_SIZE_MAX;
+    return op->skip <= n_following && op->key.size <= KEY_SIZE_MAX &&
+           op->end.size <= KEY_SIZE_MAX + 1 && op->value.size <= VALUE_SIZE_MAX;
 }
 
 /* ---- operations */
@@ -141,20 +148,25 @@ static size_t width(unsigned fields, unsigned field, size_t size)
 static size_t op_size(const struct kv_op *op, unsigned fields)
 {
     size_t size = OP_HEADER_SIZE + op->key.size + op->end.size + op->value.size;
-    for (unsigned field = FIELD_NUMBER; field <= (fields & FIELDS_IN_MASK); field <<= 1)
-        size += width(fields, field, field <= FIELD_AS_OF ? 8 : 2);
+    if ((fields & FIELDS_IN_MASK) == 0)
+        return size;
+    size += width(fields, FIELD_NUMBER, 8) + width(fields, FIELD_REVISION, 8);
+    size += width(fields, FIELD_LEASE, 8) + width(fields, FIELD_TTL, 8);
+    size += width(fields, FIELD_AS_OF, 8) + width(fields, FIELD_END, 2);
+    size += width(fields, FIELD_SKIP, 2) + width(fields, FIELD_OPTIONS, 2);
     return size + width(fields, FIELD_MIN, 8) + width(fields, FIELD_MAX, 8);
 }
 
 static unsigned options_of(const struct kv_op *op, unsigned fields)
 {
-    return op->aspect | op->relation << 4 | (fields & FIELDS_IN_OPTIONS);
+    return op->aspect | op->relation << RELATION_SHIFT | (fields & FIELDS_IN_OPTIONS);
 }
 
 static void write_op(struct writer *writer, const struct kv_op *op)
 {
     unsigned fields = command_op_fields(op);
-    write_u8(writer, (uint8_t)(op->type | op->scope << 4 | op->condition << 6));
+    write_u8(writer,
+             (uint8_t)(op->type | op->scope << SCOPE_SHIFT | op->condition << CONDITION_SHIFT));
     write_u8(writer, (uint8_t)(fields & FIELDS_IN_MASK));
     write_u16(writer, (uint16_t)op->key.size);
     write_u32(writer, (uint32_t)op->value.size);
@@ -176,13 +188,15 @@ static void write_op(struct writer *writer, const struct kv_op *op)
 }
 
 /* False unless it is valid; `left` and `n` as for op_valid. */
-static bool read_op(struct reader *reader, struct kv_op *op, uint32_t left, uint32_t n)
+static bool read_op(struct reader *reader, struct kv_op *op, uint32_t n_following, uint32_t n)
 {
-    unsigned first = read_u8(reader), mask = read_u8(reader);
-    size_t key_size = read_u16(reader), value_size = read_u32(reader);
-    *op = (struct kv_op){ .type = (enum kv_op_type)(first & 15),
-                          .scope = (enum kv_scope)(first >> 4 & 3),
-                          .condition = (enum kv_condition)(first >> 6) };
+    unsigned first = read_u8(reader);
+    unsigned mask = read_u8(reader);
+    size_t key_size = read_u16(reader);
+    size_t value_size = read_u32(reader);
+    *op = (struct kv_op){ .type = (enum kv_op_type)(first & TYPE_MASK),
+                          .scope = (enum kv_scope)((first >> SCOPE_SHIFT) & SCOPE_MASK),
+                          .condition = (enum kv_condition)(first >> CONDITION_SHIFT) };
     op->number = mask & FIELD_NUMBER ? read_u64(reader) : 0;
     op->revision = mask & FIELD_REVISION ? read_u64(reader) : 0;
     op->lease = mask & FIELD_LEASE ? read_u64(reader) : 0;
@@ -191,8 +205,8 @@ static bool read_op(struct reader *reader, struct kv_op *op, uint32_t left, uint
     size_t end_size = mask & FIELD_END ? read_u16(reader) : 0;
     op->skip = mask & FIELD_SKIP ? read_u16(reader) : 0;
     unsigned options = mask & FIELD_OPTIONS ? read_u16(reader) : 0;
-    op->aspect = (enum kv_aspect)(options & 15);
-    op->relation = (enum kv_relation)(options >> 4 & 15);
+    op->aspect = (enum kv_aspect)(options & ASPECT_MASK);
+    op->relation = (enum kv_relation)((options >> RELATION_SHIFT) & RELATION_MASK);
     op->keep_value = options & FIELD_KEEP_VALUE;
     op->keep_lease = options & FIELD_KEEP_LEASE;
     op->deferrable = options & FIELD_DEFERRABLE;
@@ -207,8 +221,8 @@ static bool read_op(struct reader *reader, struct kv_op *op, uint32_t left, uint
     op->value = read_slice(reader, value_size);
 
     unsigned fields = command_op_fields(op);
-    return !reader->bad && mask == (fields & FIELDS_IN_MASK) && options == options_of(op, fields) &&
-           op_valid(op, fields, left, n);
+    bool is_canonical = mask == (fields & FIELDS_IN_MASK) && options == options_of(op, fields);
+    return !reader->bad && is_canonical && op_valid(op, fields, n_following, n);
 }
 
 /* ---- programs */
@@ -243,10 +257,14 @@ struct blob *command_encode_txn(const struct kv_op *ops, uint32_t n_if, uint32_t
 {
     if ((uint64_t)n_if + n_then + n_else > BATCH_OPS_MAX)
         return NULL;
-    uint32_t middle = n_if + n_then, n = middle + n_else;
-    for (uint32_t i = 0; i < n; i++)
-        if ((ops[i].type == KV_GUARD) != (i < n_if) || ops[i].type == KV_SKIP)
+    uint32_t middle = n_if + n_then;
+    uint32_t n = middle + n_else;
+    for (uint32_t i = 0; i < n; i++) {
+        bool is_guard = ops[i].type == KV_GUARD;
+        bool must_be_guard = i < n_if;
+        if (is_guard != must_be_guard || ops[i].type == KV_SKIP)
             return NULL;
+    }
 
     struct kv_op *program = memory_new_array(n + 1, sizeof *program);
     for (uint32_t i = 0; i < n; i++)

@@ -66,19 +66,30 @@ static bool has_value(const struct kv_result *result)
 
 static size_t op_result_size(const struct kv_result *result)
 {
-    return 2u + (has_revisions(result) ? 24u : 0) + (result->type == KV_DELETE ? 8u : 0) +
-           (result->type == KV_REVERT ? 40u : 0) + (result->type == KV_IMPORT ? 16u : 0) +
-           (has_view(result) ? 12u : 0) + (has_copied(result) ? 4u : 0) +
-           (has_value(result) ? 4 + result->value.size : 0);
+    size_t size = 2 * sizeof(uint8_t);
+    if (has_revisions(result))
+        size += 3 * sizeof(uint64_t);
+    if (has_copied(result))
+        size += sizeof(uint32_t);
+    if (result->type == KV_DELETE)
+        size += sizeof(uint64_t);
+    if (result->type == KV_REVERT)
+        size += 5 * sizeof(uint64_t);
+    if (result->type == KV_IMPORT)
+        size += 2 * sizeof(uint64_t);
+    if (has_view(result))
+        size += sizeof(uint64_t) + sizeof(uint32_t);
+    if (has_value(result))
+        size += sizeof(uint32_t) + result->value.size;
+    return size;
 }
 
 static void write_op_result(struct writer *writer, const struct kv_result *result)
 {
-    int flags = (result->holds ? FLAG_HOLDS : 0) | (result->created ? FLAG_CREATED : 0) |
-                (has_copied(result) ? FLAG_COPIED : 0) | (result->exact ? FLAG_EXACT : 0) |
-                (result->deferred ? FLAG_DEFERRED
-                 : result->more   ? FLAG_MORE
-                                  : 0);
+    unsigned flags = flag_if(result->holds, FLAG_HOLDS) | flag_if(result->created, FLAG_CREATED) |
+                     flag_if(has_copied(result), FLAG_COPIED) | flag_if(result->exact, FLAG_EXACT) |
+                     flag_if(result->deferred, FLAG_DEFERRED) |
+                     flag_if(result->more && !result->deferred, FLAG_MORE);
 
     ASSERT(type_valid(result->type));
     write_u8(writer, (uint8_t)result->type);
@@ -140,8 +151,11 @@ static bool read_op_result(struct reader *reader, struct kv_result *out)
         out->create_revision = read_u64(reader);
         out->version = read_u64(reader);
     }
-    if ((flags & FLAG_COPIED) && (out->copied_bytes = read_u32(reader)) == 0)
-        return false;
+    if (flags & FLAG_COPIED) {
+        out->copied_bytes = read_u32(reader);
+        if (out->copied_bytes == 0)
+            return false;
+    }
     if (type == KV_DELETE)
         out->deleted = read_u64(reader);
     if (type == KV_REVERT) {
@@ -201,7 +215,7 @@ static bool result_err_valid(enum err err)
 struct blob *result_encode(const struct command_result *result)
 {
     bool ok = result->err == OK;
-    size_t size = RESULT_HEADER_SIZE + (ok ? 0 : 8);
+    size_t size = RESULT_HEADER_SIZE + (ok ? 0 : sizeof result->failed_revision);
     ASSERT(result_err_valid(result->err) && result->n <= PROGRAM_OPS_MAX);
     for (uint32_t i = 0; ok && i < result->n; i++)
         size += op_result_size(&result->results[i]);
@@ -227,15 +241,15 @@ struct blob *result_encode(const struct command_result *result)
 /* Reads what follows the header of a command that succeeded. */
 static bool read_op_results(struct reader *reader, uint32_t n, struct kv_result *results)
 {
-    size_t values = 0;
+    size_t value_bytes = 0;
     if (n > PROGRAM_OPS_MAX)
         return false;
     for (uint32_t i = 0; i < n; i++) {
         if (!read_op_result(reader, &results[i]))
             return false;
-        values += results[i].value.size;
+        value_bytes += results[i].value.size;
     }
-    return values <= BATCH_RESULT_MAX && reader_ended(reader);
+    return value_bytes <= BATCH_RESULT_MAX && reader_ended(reader);
 }
 
 enum err result_decode(struct slice bytes, struct kv_result *results, struct command_result *out)
@@ -246,7 +260,7 @@ enum err result_decode(struct slice bytes, struct kv_result *results, struct com
     out->otherwise = read_bool(&reader);
     out->replayed = read_bool(&reader);
     read_zeros(&reader, 1);
-    uint32_t number = read_u32(&reader);
+    uint32_t n_or_failed_op = read_u32(&reader);
     out->revision = read_u64(&reader);
     out->index = read_u64(&reader);
     out->term = read_u64(&reader);
@@ -254,10 +268,10 @@ enum err result_decode(struct slice bytes, struct kv_result *results, struct com
         (out->otherwise && out->err != OK))
         return ERR_CORRUPT;
     if (out->err == OK) {
-        out->n = number;
-        return read_op_results(&reader, number, results) ? OK : ERR_CORRUPT;
+        out->n = n_or_failed_op;
+        return read_op_results(&reader, n_or_failed_op, results) ? OK : ERR_CORRUPT;
     }
-    out->failed_op = number;
+    out->failed_op = n_or_failed_op;
     out->failed_revision = read_u64(&reader);
     if (!reader_ended(&reader) || out->failed_op >= PROGRAM_OPS_MAX)
         return ERR_CORRUPT;

@@ -10,7 +10,7 @@
 
 #include <string.h>
 
-enum { CHECKED_SIZE = ENVELOPE_SIZE - 8, MAGIC_SIZE = 8 };
+enum { CHECKSUM_SIZE = 8, CHECKED_SIZE = ENVELOPE_SIZE - CHECKSUM_SIZE, MAGIC_SIZE = 8 };
 
 static const char magic[MAGIC_SIZE] = { 'H', 'O', 'L', 'D', 'F', 'A', 'S', 'T' };
 
@@ -38,7 +38,8 @@ static const char *envelope_error(struct slice bytes, struct envelope *out)
     struct reader reader = reader_of(slice_of(bytes.data, ENVELOPE_SIZE));
     if (memcmp(read_bytes(&reader, MAGIC_SIZE), magic, MAGIC_SIZE) != 0)
         return "the body does not begin with a Holdfast envelope";
-    unsigned oldest = read_u8(&reader), newest = oldest + read_u8(&reader);
+    unsigned oldest = read_u8(&reader);
+    unsigned newest = oldest + read_u8(&reader);
     if (oldest > FRAME_VERSION_NEWEST)
         return "no common frame version: the receiver's program is too old for the sender's; "
                "upgrade one release at a time, and compare the nodes with: holdfast version";

@@ -14,11 +14,29 @@
 
 #include <string.h>
 
-enum { INFO_HEADER_SIZE = 32, INFO_MEMBER_SIZE = 32 };
+/* The encoded sizes of the frame bodies.  A HEADER_SIZE is the fixed part of a body that continues
+ * with parts of variable size. */
+enum {
+    FORWARD_HEADER_SIZE = 16,
+    REPLY_HEADER_SIZE = 8,
+    READ_INDEX_SIZE = 8,
+    READ_INDEX_REPLY_SIZE = 16,
+    INFO_HEADER_SIZE = 32,
+    INFO_MEMBER_SIZE = 32,
+    DIGEST_SIZE = 40,
+    DIGEST_REPLY_SIZE = 16,
+    SNAPSHOT_REQUEST_SIZE = 24,
+    OPEN_REPLY_HEADER_SIZE = 80,
+    CHUNK_HEADER_SIZE = 24,
+    CHANGE_HEADER_SIZE = 40,
+    ACKNOWLEDGED_SIZE = 16,
+    REPORT_HEADER_SIZE = 80,
+    REPORT_PEER_SIZE = 12,
+    REPORT_REPLY_HEADER_SIZE = 8,
+};
 
 /* ---- a membership change that is forwarded to the leader, and its reply */
 
-enum { CHANGE_SIZE = 40, REPLY_HEADER_SIZE = 8 };
 enum { FLAG_STAY = 1 << 0, FLAG_FORCE = 1 << 1, FLAG_WITNESS = 1 << 2 };
 
 static void write_change(struct writer *writer, const struct frame *frame)
@@ -28,9 +46,9 @@ static void write_change(struct writer *writer, const struct frame *frame)
     ASSERT(change->type >= MEMBER_ADD && change->type <= MEMBER_FINALIZE);
     write_u32(writer, frame->change.timeout_ms);
     write_u8(writer, (uint8_t)change->type);
-    write_u8(writer,
-             (uint8_t)((change->stay_learner ? FLAG_STAY : 0) | (change->force ? FLAG_FORCE : 0) |
-                       (change->witness ? FLAG_WITNESS : 0)));
+    write_u8(writer, (uint8_t)(flag_if(change->stay_learner, FLAG_STAY) |
+                               flag_if(change->force, FLAG_FORCE) |
+                               flag_if(change->witness, FLAG_WITNESS)));
     write_u16(writer, (uint16_t)address.size);
     write_u64(writer, frame->change.term);
     write_u64(writer, change->id);
@@ -51,8 +69,9 @@ static bool read_change(struct reader *reader, struct frame *out)
     change->new_id = read_u64(reader);
     change->incarnation = read_u64(reader);
     struct slice address = read_slice(reader, size);
-    if (reader->bad || type < MEMBER_ADD || type > MEMBER_FINALIZE ||
-        (flags & ~(FLAG_STAY | FLAG_FORCE | FLAG_WITNESS)) != 0 || size > ADDRESS_MAX)
+    bool type_valid = type >= MEMBER_ADD && type <= MEMBER_FINALIZE;
+    bool flags_valid = (flags & ~(FLAG_STAY | FLAG_FORCE | FLAG_WITNESS)) == 0;
+    if (reader->bad || !type_valid || !flags_valid || size > ADDRESS_MAX)
         return false;
     change->type = (enum member_change_type)type;
     change->stay_learner = flags & FLAG_STAY;
@@ -89,8 +108,6 @@ static bool read_change_reply(struct reader *reader, struct frame *out)
 }
 
 /* ---- the bodies with which a follower fetches a snapshot */
-
-enum { SNAPSHOT_REQUEST_SIZE = 24, OPEN_REPLY_SIZE = 80, CHUNK_HEADER_SIZE = 24 };
 
 static void write_open_reply(struct writer *writer, const struct frame *frame)
 {
@@ -135,24 +152,39 @@ static void write_snapshot(struct writer *writer, const struct frame *frame)
     }
 }
 
+static bool snapshot_info_is_zero(const struct snapshot_info *info)
+{
+    static const struct snapshot_info zero;
+    return memcmp(info, &zero, sizeof zero) == 0;
+}
+
+static bool snapshot_info_valid(const struct snapshot_info *info)
+{
+    return info->index > 0 && info->index < UINT64_MAX && info->term > 0 && info->revision > 0 &&
+           info->size > 0;
+}
+
 static bool decode_open_reply(struct reader *reader, struct frame *out)
 {
     out->snapshot_open_reply.file = read_u64(reader);
     out->snapshot_open_reply.wait_ms = read_u32(reader);
     uint32_t terms_size = read_u32(reader);
-    uint64_t n[8], any = terms_size;
-    for (size_t i = 0; i < 8; i++)
-        any |= n[i] = read_u64(reader);
-    out->snapshot_open_reply.info =
-        (struct snapshot_info){ n[0], n[1], n[2], n[3], n[4], n[5], n[6], n[7] };
+    struct snapshot_info *info = &out->snapshot_open_reply.info;
+    info->index = read_u64(reader);
+    info->term = read_u64(reader);
+    info->revision = read_u64(reader);
+    info->keys = read_u64(reader);
+    info->digest = read_u64(reader);
+    info->size = read_u64(reader);
+    info->checksum = read_u64(reader);
+    info->space = read_u64(reader);
     out->snapshot_open_reply.terms = read_slice(reader, terms_size);
     out->snapshot_open_reply.configuration = read_slice(reader, reader->left);
-    size_t size = out->snapshot_open_reply.configuration.size;
+    size_t configuration_size = out->snapshot_open_reply.configuration.size;
     if (out->snapshot_open_reply.file == 0)
-        return any == 0 && size == 0;
-    /* Reject an index of 0 or the maximum, term 0, revision 0 and an empty file. */
-    return out->snapshot_open_reply.wait_ms == 0 && n[0] > 0 && n[0] < UINT64_MAX && n[1] > 0 &&
-           n[2] > 0 && n[5] > 0 && size <= CONFIGURATION_SIZE_MAX;
+        return snapshot_info_is_zero(info) && terms_size == 0 && configuration_size == 0;
+    return out->snapshot_open_reply.wait_ms == 0 && snapshot_info_valid(info) &&
+           configuration_size <= CONFIGURATION_SIZE_MAX;
 }
 
 static bool decode_read_request(struct reader *reader, struct frame *out)
@@ -168,7 +200,9 @@ static bool decode_read_request(struct reader *reader, struct frame *out)
 
 static bool decode_chunk(struct reader *reader, struct frame *out)
 {
-    uint64_t file = read_u64(reader), offset = read_u64(reader), total = read_u64(reader);
+    uint64_t file = read_u64(reader);
+    uint64_t offset = read_u64(reader);
+    uint64_t total = read_u64(reader);
     out->snapshot_chunk.file = file;
     out->snapshot_chunk.offset = offset;
     out->snapshot_chunk.total = total;
@@ -181,13 +215,11 @@ static bool decode_chunk(struct reader *reader, struct frame *out)
 
 /* ---- a member's status report: its free space, and what it has measured */
 
-enum { REPORT_HEADER_SIZE = 80, LINK_SIZE = 12 };
-
 enum { REPORT_WITNESS = 1, REPORT_LASTING_LEADER = 2 }; /* the flags of a report */
 
 static size_t report_size(const struct frame *frame)
 {
-    return REPORT_HEADER_SIZE + (size_t)frame->report.measured.n * LINK_SIZE;
+    return REPORT_HEADER_SIZE + (size_t)frame->report.measured.n * REPORT_PEER_SIZE;
 }
 
 static void write_report(struct writer *writer, const struct frame *frame)
@@ -205,8 +237,8 @@ static void write_report(struct writer *writer, const struct frame *frame)
     write_u8(writer, (uint8_t)(frame->report.pause_ms / PAUSE_STEP_MS));
     write_u32(writer, frame->report.write_ms);
     write_u8(writer, frame->report.priority);
-    write_u8(writer, (frame->report.witness ? REPORT_WITNESS : 0) |
-                         (frame->report.has_lasting_leader ? REPORT_LASTING_LEADER : 0));
+    write_u8(writer, (uint8_t)(flag_if(frame->report.witness, REPORT_WITNESS) |
+                               flag_if(frame->report.has_lasting_leader, REPORT_LASTING_LEADER)));
     write_u16(writer, measured->blocked);
     write_u64(writer, frame->report.pinned_term);
     write_u64(writer, frame->report.mark.index);
@@ -240,45 +272,18 @@ static bool read_report(struct reader *reader, struct frame *out)
     out->report.mark.index = read_u64(reader);
     out->report.mark.term = read_u64(reader);
     out->report.roster_checksum = read_u64(reader);
-    if (measured->n > MEMBERS_MAX || measured->degraded >> DEGRADATIONS != 0 ||
-        measured->blocked >> measured->n != 0 || out->report.health >= HEALTHS ||
-        (flags & ~(REPORT_WITNESS | REPORT_LASTING_LEADER)) != 0)
+    if (measured->n > MEMBERS_MAX || out->report.health >= HEALTHS)
+        return false;
+    bool has_unknown_bits = (measured->degraded >> DEGRADATIONS) != 0 ||
+                            (measured->blocked >> measured->n) != 0 ||
+                            (flags & ~(REPORT_WITNESS | REPORT_LASTING_LEADER)) != 0;
+    if (has_unknown_bits)
         return false;
     for (uint32_t i = 0; i < measured->n; i++) {
         measured->peer[i] = read_u64(reader);
         measured->round_trip_us[i] = read_u32(reader);
     }
     return true;
-}
-
-uint32_t measured_round_trip_us(const struct measurements *measured, raft_id peer)
-{
-    for (uint32_t i = 0; i < measured->n; i++)
-        if (measured->peer[i] == peer)
-            return measured->round_trip_us[i];
-    return 0;
-}
-
-bool measured_is_blocked(const struct measurements *measured, raft_id peer)
-{
-    for (uint32_t i = 0; measured->blocked >> i != 0; i++)
-        if (measured->peer[i] == peer)
-            return measured->blocked >> i & 1;
-    return false;
-}
-
-const char *health_name(enum health health)
-{
-    static const char *const names[HEALTHS] = { "ok",     "slow",     "defragmenting", "full",
-                                                "behind", "stopping", "diverged",      "no_space",
-                                                "hung",   "damaged",  "down" };
-    return names[health];
-}
-
-const char *degradation_name(enum degradation degradation)
-{
-    static const char *const names[DEGRADATIONS] = { "disk", "network", "clock" };
-    return names[degradation];
 }
 
 /* ---- encoding */
@@ -290,15 +295,15 @@ static size_t checked_body_size(const struct frame *frame)
     case FRAME_RAFT:
         return frame_raft_checked_size(frame->raft.msg.type);
     case FRAME_FORWARD:
-        return 16 + frame->forward.trace.size + frame->forward.command.size;
+        return FORWARD_HEADER_SIZE + frame->forward.trace.size + frame->forward.command.size;
     case FRAME_FORWARD_REPLY:
-        return 8 + frame->forward_reply.result.size;
+        return REPLY_HEADER_SIZE + frame->forward_reply.result.size;
     case FRAME_READ_INDEX:
-        return 8;
+        return READ_INDEX_SIZE;
     case FRAME_REPORT_REPLY:
-        return 8 + frame->report_reply.roster.size;
+        return REPORT_REPLY_HEADER_SIZE + frame->report_reply.roster.size;
     case FRAME_READ_INDEX_REPLY:
-        return 16;
+        return READ_INDEX_REPLY_SIZE;
     case FRAME_INFO:
         return 0;
     case FRAME_REPORT:
@@ -310,21 +315,22 @@ static size_t checked_body_size(const struct frame *frame)
         return SNAPSHOT_REQUEST_SIZE;
     case FRAME_SNAPSHOT_OPEN_REPLY:
         if (frame->snapshot_open_reply.file == 0)
-            return OPEN_REPLY_SIZE;
-        return OPEN_REPLY_SIZE + frame->snapshot_open_reply.terms.size +
+            return OPEN_REPLY_HEADER_SIZE;
+        return OPEN_REPLY_HEADER_SIZE + frame->snapshot_open_reply.terms.size +
                frame->snapshot_open_reply.configuration.size;
     case FRAME_SNAPSHOT_CHUNK:
         return CHUNK_HEADER_SIZE + frame->snapshot_chunk.bytes.size;
     case FRAME_CHANGE:
-        return CHANGE_SIZE + strlen(frame->change.change.raft_addr);
+        return CHANGE_HEADER_SIZE + strlen(frame->change.change.raft_addr);
     case FRAME_CHANGE_REPLY:
         return REPLY_HEADER_SIZE + frame->change_reply.why.size +
                frame->change_reply.configuration.size;
     case FRAME_DIGEST:
-        return 40;
+        return DIGEST_SIZE;
     case FRAME_DIGEST_REPLY:
+        return DIGEST_REPLY_SIZE;
     case FRAME_ACKNOWLEDGED:
-        return 16;
+        return ACKNOWLEDGED_SIZE;
     }
     ASSERT(frame->type == FRAME_RAFT); /* unknown frame type */
     return 0;
@@ -540,12 +546,12 @@ static bool read_digest(struct reader *reader, struct frame *out)
 
 static bool read_digest_reply(struct reader *reader, struct frame *out)
 {
-    uint8_t answer = read_u8(reader);
+    uint8_t status = read_u8(reader);
     read_zeros(reader, 7);
     out->digest_reply.digest = read_u64(reader);
-    if (answer > DIGEST_DIVERGED || (answer != DIGEST_KNOWN && out->digest_reply.digest != 0))
+    if (status > DIGEST_DIVERGED || (status != DIGEST_KNOWN && out->digest_reply.digest != 0))
         return false;
-    out->digest_reply.status = (enum digest_status)answer;
+    out->digest_reply.status = (enum digest_status)status;
     return true;
 }
 

@@ -12,7 +12,8 @@
 #include <holdfast/wire.h>
 
 enum {
-    MSG_HEADER_SIZE = 32,       /* type, flags, from, to, term; the same in all messages */
+    MSG_HEADER_SIZE = 32, /* type, flags, from, to, term; the same in all messages */
+    APPEND_FIELDS_SIZE = 32,
     FLAG_PRE = 1 << 0,          /* vote, vote reply */
     FLAG_TRANSFER = 1 << 1,     /* vote */
     FLAG_GRANTED = 1 << 1,      /* vote reply */
@@ -23,13 +24,13 @@ enum {
 };
 
 static const struct {
-    uint8_t code; /* on the wire; stays when enum raft_msg_type grows */
-    uint8_t tail; /* bytes after the message header, records not counted */
+    uint8_t code;        /* on the wire; stays when enum raft_msg_type grows */
+    uint8_t fields_size; /* bytes after the message header, records not counted */
     uint8_t known_flags;
 } kinds[RAFT_MSG_TYPES] = {
     [RAFT_VOTE] = { 1, 16, FLAG_PRE | FLAG_TRANSFER },
     [RAFT_VOTE_REPLY] = { 2, 8, FLAG_PRE | FLAG_GRANTED | FLAG_WITNESS },
-    [RAFT_APPEND] = { 3, 32, 0 },
+    [RAFT_APPEND] = { 3, APPEND_FIELDS_SIZE, 0 },
     [RAFT_APPEND_REPLY] = { 4, 24, FLAG_OK },
     [RAFT_HEARTBEAT] = { 5, 36, FLAG_FEWER_COPIES | FLAG_BYPASSED },
     [RAFT_HEARTBEAT_REPLY] = { 6, 20, 0 },
@@ -52,10 +53,10 @@ static bool code_to_type(uint8_t code, enum raft_msg_type *out)
 size_t frame_raft_checked_size(enum raft_msg_type type)
 {
     ASSERT((unsigned)type < RAFT_MSG_TYPES);
-    return MSG_HEADER_SIZE + (size_t)kinds[type].tail;
+    return MSG_HEADER_SIZE + (size_t)kinds[type].fields_size;
 }
 
-_Static_assert(FRAME_HEADER_SIZE + MSG_HEADER_SIZE + 32 <= FRAME_OVERHEAD_MAX,
+_Static_assert(FRAME_HEADER_SIZE + MSG_HEADER_SIZE + APPEND_FIELDS_SIZE <= FRAME_OVERHEAD_MAX,
                "an append's overhead fits in what senders reserve");
 
 /* ---- encoding */
@@ -72,22 +73,22 @@ size_t frame_raft_records_size(const struct frame *frame)
 
 static uint8_t flags_of(const struct raft_msg *msg)
 {
-    int flags = 0;
+    unsigned flags = 0;
     if (msg->type == RAFT_VOTE)
-        flags = (msg->vote.pre ? FLAG_PRE : 0) | (msg->vote.transfer ? FLAG_TRANSFER : 0);
+        flags = flag_if(msg->vote.pre, FLAG_PRE) | flag_if(msg->vote.transfer, FLAG_TRANSFER);
     else if (msg->type == RAFT_VOTE_REPLY)
-        flags = (msg->vote_reply.pre ? FLAG_PRE : 0) |
-                (msg->vote_reply.granted ? FLAG_GRANTED : 0) |
-                (msg->vote_reply.witness ? FLAG_WITNESS : 0);
+        flags = flag_if(msg->vote_reply.pre, FLAG_PRE) |
+                flag_if(msg->vote_reply.granted, FLAG_GRANTED) |
+                flag_if(msg->vote_reply.witness, FLAG_WITNESS);
     else if (msg->type == RAFT_HEARTBEAT)
-        flags = (msg->heartbeat.fewer_copies ? FLAG_FEWER_COPIES : 0) |
-                (msg->heartbeat.bypassed ? FLAG_BYPASSED : 0);
+        flags = flag_if(msg->heartbeat.fewer_copies, FLAG_FEWER_COPIES) |
+                flag_if(msg->heartbeat.bypassed, FLAG_BYPASSED);
     else if (msg->type == RAFT_APPEND_REPLY)
-        flags = msg->append_reply.ok ? FLAG_OK : 0;
+        flags = flag_if(msg->append_reply.ok, FLAG_OK);
     return (uint8_t)flags;
 }
 
-static void write_tail(struct writer *writer, const struct raft_msg *msg)
+static void write_fields(struct writer *writer, const struct raft_msg *msg)
 {
     bool refused;
     switch (msg->type) {
@@ -146,7 +147,7 @@ void frame_raft_write(struct writer *writer, const struct frame *frame)
     write_u64(writer, msg->from);
     write_u64(writer, msg->to);
     write_u64(writer, msg->term);
-    write_tail(writer, msg);
+    write_fields(writer, msg);
     for (uint32_t i = 0; msg->type == RAFT_APPEND && i < msg->append.n; i++) {
         struct slice record = frame->raft.record_bytes[i];
         ASSERT(record.size >= RECORD_HEADER_SIZE && record.size <= RECORD_SIZE_MAX);
@@ -167,7 +168,7 @@ bool frame_raft_measure(struct slice body, size_t *checked)
     return *checked <= body.size;
 }
 
-static void read_tail(struct reader *reader, uint8_t flags, struct raft_msg *msg)
+static void read_fields(struct reader *reader, uint8_t flags, struct raft_msg *msg)
 {
     switch (msg->type) {
     case RAFT_VOTE:
@@ -297,7 +298,7 @@ bool frame_raft_read(struct reader *reader, struct frame_scratch *scratch, struc
     msg->term = read_u64(reader);
     if ((flags & ~kinds[msg->type].known_flags) != 0)
         return false;
-    read_tail(reader, flags, msg);
+    read_fields(reader, flags, msg);
     if (reader->bad || !msg_valid(msg))
         return false;
     return msg->type != RAFT_APPEND || read_records(reader, scratch, out);

@@ -1,0 +1,33 @@
+/* member_report.c - looks up a peer in a member's measurements, and names the kinds of health.
+ * frame.c encodes the reports. */
+#include <holdfast/wire.h>
+
+uint32_t measured_round_trip_us(const struct measurements *measured, raft_id peer)
+{
+    for (uint32_t i = 0; i < measured->n; i++)
+        if (measured->peer[i] == peer)
+            return measured->round_trip_us[i];
+    return 0;
+}
+
+bool measured_is_blocked(const struct measurements *measured, raft_id peer)
+{
+    for (uint32_t i = 0; i < measured->n; i++)
+        if (measured->peer[i] == peer)
+            return (measured->blocked & (1u << i)) != 0;
+    return false;
+}
+
+const char *health_name(enum health health)
+{
+    static const char *const names[HEALTHS] = { "ok",     "slow",     "defragmenting", "full",
+                                                "behind", "stopping", "diverged",      "no_space",
+                                                "hung",   "damaged",  "down" };
+    return names[health];
+}
+
+const char *degradation_name(enum degradation degradation)
+{
+    static const char *const names[DEGRADATIONS] = { "disk", "network", "clock" };
+    return names[degradation];
+}
