@@ -1,10 +1,12 @@
-/* formats.h - the versions of the log, the state, peer frames and backups that this program reads.
+/* formats.h - which versions of the log file, the state file, peer frames and backups this program
+ * can read.
  *
- * Each has its own range, so that one can change without the others.  A version stays in its
- * range for at least the next release.  Files and backups are written in the version that belongs
- * to the cluster's version, so the previous release reads them until `holdfast upgrade finalize`.
- * Frames are sent in a version that the receiver has announced.  HACKING.md, "Change a format", has
- * the rules. */
+ * Each format has its own range of versions, so that one format can change without the others.  A
+ * version stays readable for at least one more release.
+ *
+ * A node writes files and backups in the format that belongs to the cluster version.  So the
+ * previous release can read them until `holdfast upgrade finalize`.  A node sends frames only in a
+ * version that the receiver has announced.  HACKING.md, "Change a format", has the rules. */
 #ifndef HOLDFAST_FORMATS_H
 #define HOLDFAST_FORMATS_H
 
@@ -15,12 +17,14 @@ enum {
     STATE_VERSION_NEWEST = 9,
     FRAME_VERSION_OLDEST = 9,
     FRAME_VERSION_NEWEST = 9,
-    /* Of backups and snapshots.  Every release restores all earlier ones. */
+    /* Backups and snapshots have the row stream format.  Every release must restore the backups of
+     * all earlier releases, so the oldest version never rises. */
     ROW_STREAM_VERSION_OLDEST = 1,
     ROW_STREAM_VERSION_NEWEST = 1,
 };
 
-/* What a cluster of the first version writes.  The texts are the rows `format` of the two files. */
+/* The formats that nodes write under the first cluster version.  The log file and the state file
+ * store these texts in their metadata row `format`. */
 #define LOG_FORMAT "holdfast-log 9"
 #define STATE_FORMAT "holdfast-state 9"
 enum { ROW_STREAM_VERSION = 1 };

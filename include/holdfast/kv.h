@@ -1,11 +1,11 @@
-/* kv.h - keys with their values, the changes made to them, and pages of both.
+/* kv.h - keys with their values, changes of keys, and pages, which are encoded lists of either.
  *
  * Every change has a position: its revision, and its number within that revision.  A position also
- * names a *view*, the state that all changes before it have produced.  If revision 8 sets "a" and
- * then deletes "b":
+ * names a *view*: the state that all changes before the position have produced.  If revision 8 sets
+ * "a" and then deletes "b":
  *
  *     view (8, 0)    the state at revision 7
- *     view (8, 1)    the same with the new "a"; only reads inside that transaction see it
+ *     view (8, 1)    that state with the new "a"; only reads inside the transaction see it
  *     view (9, 0)    the state at revision 8 */
 #ifndef HOLDFAST_KV_H
 #define HOLDFAST_KV_H
@@ -14,7 +14,7 @@
 
 struct kv_position {
     uint64_t revision;
-    uint32_t sub; /* from 0 */
+    uint32_t sub; /* The number of the change within its revision, counted from 0. */
 };
 
 static inline bool kv_position_before(struct kv_position a, struct kv_position b)
@@ -22,57 +22,68 @@ static inline bool kv_position_before(struct kv_position a, struct kv_position b
     return a.revision < b.revision || (a.revision == b.revision && a.sub < b.sub);
 }
 
+/* Returns the position just after all changes of `revision`.  A read at that position sees the
+ * state at that revision. */
 static inline struct kv_position kv_view_at(uint64_t revision)
 {
     return (struct kv_position){ revision + 1, 0 };
 }
 
-/* One version of a key. */
+/* One version of a key, with its value and its metadata. */
 struct kv_item {
     struct slice key;
-    struct slice value; /* empty if only keys were asked for */
+    struct slice value; /* The value is empty if the reader asked only for keys. */
     uint64_t revision, create_revision, version;
-    uint64_t lease;      /* 0: none */
-    uint32_t value_size; /* also if the value was left out */
+    uint64_t lease;      /* The id of the key's lease, or 0 if it has none. */
+    uint32_t value_size; /* The size of the stored value, even if `value` was left empty. */
 };
 
 struct kv_change {
-    struct kv_item item; /* of a delete: only key and revision */
+    /* The new version of the key.  For a delete, only `key` and `revision` are set. */
+    struct kv_item item;
     bool deleted;
-    bool has_previous;       /* requested, and the previous version exists and is not compacted */
-    struct kv_item previous; /* the version that this change replaced */
+    /* True if `previous` is set.  That requires that the reader asked for it, that the key existed
+     * before the change, and that its old version is not compacted. */
+    bool has_previous;
+    struct kv_item previous; /* The version of the key that this change replaced. */
 };
 
-/* From `lower` up to `upper`, excluded.  Size 0: no bound. */
+/* Returns true if lower <= key < upper.  An empty `upper` means no upper bound. */
 static inline bool kv_range_contains(struct slice lower, struct slice upper, struct slice key)
 {
     return slice_compare(key, lower) >= 0 && (upper.size == 0 || slice_compare(key, upper) < 0);
 }
 
-/* ---- pages: items, or changes, encoded back to back (docs/internals/PROTOCOL.md) */
+/* ---- Pages */
 
-struct kv_page { /* zeros: empty */
+/* A growing buffer of items or changes, encoded back to back (docs/internals/PROTOCOL.md).  A
+ * zeroed struct is an empty page. */
+struct kv_page {
     unsigned char *bytes;
     size_t size, capacity;
 };
 
-enum { KV_ITEM_OVERHEAD = 40 }; /* bytes of an encoded item besides its key and value */
+/* An encoded item takes this many bytes in addition to its key and its value. */
+enum { KV_ITEM_OVERHEAD = 40 };
 
-/* These copy.  A value that is not empty determines `value_size`. */
+/* These three functions copy their argument to the end of the page.  An item's `value_size` is used
+ * only if its `value` is empty. */
 void kv_page_add(struct kv_page *page, const struct kv_item *item);
 void kv_page_add_change(struct kv_page *page, const struct kv_change *change);
 void kv_page_append(struct kv_page *page, struct slice encoded);
-void kv_page_clear(struct kv_page *page); /* frees its memory */
+void kv_page_clear(struct kv_page *page); /* Frees the page's memory, and leaves an empty page. */
 
 static inline struct slice kv_page_slice(const struct kv_page *page)
 {
     return slice_of(page->bytes, page->size);
 }
 
-/* Takes the first item off *items and borrows from it.  False at the end, or if *items is corrupt;
- * in that case it is left non-empty. */
+/* Removes the first encoded item from `items`, and returns it in `out`, which points into the same
+ * bytes.  Returns false at the end.  Also returns false if the item is corrupt, and then leaves
+ * `items` non-empty. */
 bool kv_items_next(struct slice *items, struct kv_item *out);
-/* These return the borrowed element at *at (initially 0), and advance *at.  False at the end. */
+/* These two functions iterate over a page.  `at` is a byte offset that starts at 0, and each call
+ * advances it.  `out` points into the page.  They return false at the end. */
 bool kv_page_next(const struct kv_page *page, size_t *at, struct kv_item *out);
 bool kv_page_next_change(const struct kv_page *page, size_t *at, struct kv_change *out);
 

@@ -1,6 +1,10 @@
-/* row_stream.h - the format of snapshots and backups (docs/BACKUP_FORMAT.md): a header, the rows of
- * all tables in blocks, and a trailer.  Each of these pieces ends with a checksum, which is the
- * seed of the next.  Equal rows give equal bytes.  Any thread. */
+/* row_stream.h - encodes and decodes the format of snapshots and backups (docs/BACKUP_FORMAT.md).
+ *
+ * A stream consists of *pieces*: a header, blocks with the rows of all tables, and a trailer.  Each
+ * piece ends with a checksum, which is the seed of the next piece's checksum.  So a reader detects
+ * a missing, repeated or foreign block.  The same rows always produce the same bytes.
+ *
+ * The functions use no global state, so any thread may call them. */
 #ifndef HOLDFAST_ROW_STREAM_H
 #define HOLDFAST_ROW_STREAM_H
 
@@ -14,7 +18,9 @@
 enum {
     ROW_STREAM_TABLES = 10,
     ROW_STREAM_KEY_MAX = KEY_SIZE_MAX + 32,
-    ROW_STREAM_ALIGNMENT = 512, /* of its size; etcdctl recognizes its hash by the remainder */
+    /* The trailer pads a stream to a multiple of this size.  etcd's API appends a SHA-256 to a
+     * backup, and etcdctl finds that hash by the remainder of the file size. */
+    ROW_STREAM_ALIGNMENT = 512,
     ROW_HEADER_SIZE = 6,
 };
 
@@ -23,56 +29,74 @@ struct stream_row {
     struct slice key, value;
 };
 
-/* An error from a callback ends the work, and is returned. */
+/* The decoder calls a stream_row_fn for each row.  If either kind of callback returns an error, the
+ * encoder or decoder stops and returns that error. */
 typedef enum err stream_row_fn(void *arg, const struct stream_row *row);
-/* `first`: the first row of a block; NULL for the header and the trailer. */
+/* The encoder calls a stream_piece_fn with the bytes of the header, of each block and of the
+ * trailer.  `first` is the first row of a block, and NULL for the header and the trailer. */
 typedef enum err stream_piece_fn(void *arg, struct slice piece, const struct stream_row *first);
 
+/* The progress through a stream, which both the encoder and the decoder keep. */
 struct row_stream {
-    uint64_t offset, seed; /* of the current piece */
+    /* The byte offset of the current piece (header, block or trailer) in the stream, and the seed
+     * for that piece's checksum. */
+    uint64_t offset, seed;
     uint64_t rows;
-    uint64_t checksum; /* after the trailer: XXH3 of all bytes */
+    /* The XXH3 checksum of the whole stream.  It is set only after the trailer. */
+    uint64_t checksum;
 
-    unsigned table; /* private, like the rest */
+    unsigned table; /* Only row_stream.c uses the fields from here on. */
     unsigned char *buf;
     size_t size, capacity;
     struct checksum_stream *sum;
 };
 
 void row_stream_fini(struct row_stream *stream);
-/* Takes the key and value of the first row off encoded rows.  False: there is no whole row. */
+/* Removes the first row from the encoded `rows`, and sets the key and the value of `row`.  Returns
+ * false if `rows` does not begin with a complete, valid row. */
 bool row_stream_next(struct slice *rows, struct stream_row *row);
 
-/* Starts zeroed, except for the callback.  A piece stays valid until the next row is added.  To
- * encode one block again, set stream.seed instead of calling row_encoder_begin. */
+/* To start an encoder, zero it, set `emit` and `arg`, and call row_encoder_begin.  The bytes that
+ * `emit` receives stay valid until the next row is added.
+ *
+ * To encode a single block of an earlier stream again, set stream.seed to that block's seed instead
+ * of calling row_encoder_begin. */
 struct row_encoder {
     stream_piece_fn *emit;
     void *arg;
     struct row_stream stream;
 };
 
+/* Emits the header.  `space` is the disk space in bytes that a receiver needs for the rows. */
 MUST_CHECK enum err row_encoder_begin(struct row_encoder *encoder, uint64_t space);
-/* Rows must ascend by table, then by key. */
+/* Rows must be added in ascending order of table, and of key within a table. */
 MUST_CHECK enum err row_encoder_add(struct row_encoder *encoder, const struct stream_row *row);
 MUST_CHECK enum err row_encoder_end_block(struct row_encoder *encoder);
 MUST_CHECK enum err row_encoder_end(struct row_encoder *encoder, uint64_t digest);
 
-/* Starts zeroed, except for the callback, which gets only rows of blocks with a valid checksum.  If
- * a block is fed in one call, its rows point into the caller's bytes. */
+/* To start a decoder, zero it, and set `take` and `arg`.  `take` receives a row only after the
+ * checksum of the row's block has been verified.  If one call of row_decoder_feed has a whole
+ * block, its rows point into the caller's bytes, without a copy. */
 struct row_decoder {
     stream_row_fn *take;
     void *arg;
     struct row_stream stream;
-    uint64_t version, space, digest; /* from the header and the trailer */
+    /* `version` and `space` come from the stream's header, and `digest` from its trailer. */
+    uint64_t version, space, digest;
     bool ended;
-    char fault[160]; /* after ERR_CORRUPT: "has a block at byte 32 that ..." */
+    /* After ERR_CORRUPT, the end of a sentence about the stream, such as "is cut off at byte 4096,
+     * ...". */
+    char fault[160];
 
-    size_t key_size; /* private: the previous row's */
+    /* The decoder keeps the previous row's key here, to check that the keys ascend. */
+    size_t key_size;
     unsigned char key[ROW_STREAM_KEY_MAX];
 };
 
-/* Takes the next bytes, which may be cut anywhere.  Must not be called after an error. */
+/* Decodes the next bytes of the stream, which may be split at any point.  After an error, the
+ * function must not be called again. */
 MUST_CHECK enum err row_decoder_feed(struct row_decoder *decoder, struct slice bytes);
-MUST_CHECK enum err row_decoder_end(struct row_decoder *decoder); /* ERR_CORRUPT: truncated */
+/* Call at the end of the input.  Returns ERR_CORRUPT if the stream was truncated. */
+MUST_CHECK enum err row_decoder_end(struct row_decoder *decoder);
 
 #endif

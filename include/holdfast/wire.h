@@ -21,69 +21,87 @@ enum {
     RECORD_SIZE_MAX = RECORD_HEADER_SIZE + COMMAND_SIZE_MAX,
 };
 
-/* What applying an entry may cost (docs/internals/WORK.md). */
+/* The class of cost that a log entry is allowed when it is applied.  A write is first proposed as
+ * NOT_EXPENSIVE.  If it needs more, it changes nothing, and the leader proposes it again in one of
+ * the expensive classes, which it paces (docs/internals/WORK.md). */
 enum write_cost {
-    EXPENSIVE_READS,   /* up to the limits of a program */
-    EXPENSIVE_RESULTS, /* it reads little, but its gets and lists may return many bytes */
+    EXPENSIVE_READS,   /* The entry may read as much as any transaction is allowed to. */
+    EXPENSIVE_RESULTS, /* The entry reads few keys, but may return many bytes. */
     NOT_EXPENSIVE,
 };
 
 struct record {
-    raft_index index; /* not encoded, but covered by the checksum */
+    raft_index index; /* The index is not stored in the record, but the checksum covers it. */
     raft_term term;
     enum raft_kind kind;
-    uint64_t time_ms;     /* the leader's wall clock when it proposed */
-    struct slice payload; /* a command, a configuration; empty for RAFT_NOOP */
+    uint64_t time_ms; /* The leader's wall clock when it proposed the entry. */
+    /* The payload is an encoded command for RAFT_DATA, an encoded configuration for RAFT_MEMBERS,
+     * and empty for RAFT_NOOP. */
+    struct slice payload;
     enum write_cost cost;
 };
 
-/* Writes the RECORD_HEADER_SIZE bytes that go before the payload; the checksum (XXH3) covers
- * index, header and payload. */
+/* Writes only the header that precedes the payload.  The header ends with a checksum of the index,
+ * the rest of the header and the payload. */
 void record_encode_header(const struct record *record, unsigned char out[RECORD_HEADER_SIZE]);
 
-/* A new blob that holds header and payload; the caller owns it. */
+/* Returns the header and the payload in a new blob, which the caller owns. */
 struct blob *record_encode(const struct record *record);
 
-/* ERR_CORRUPT if the checksum or a size is wrong.  An intact record may be unknown: see below. */
+/* Returns ERR_CORRUPT if the checksum or the size is wrong.  A record can be intact and still come
+ * from a newer release, so callers also ask record_unknown_part. */
 MUST_CHECK enum err record_decode(raft_index index, struct slice bytes, struct record *out);
-/* For bytes that record_decode has accepted, or that this process has encoded. */
+/* Decodes a record without verifying its checksum.  Use it only for bytes that record_decode has
+ * accepted, or that this process has encoded. */
 struct record record_parse(raft_index index, struct slice bytes);
 
-/* NULL if this program can apply the entry.  Otherwise what it does not know, for a message:
- * "an unknown command".  No such entry may enter the log.  For one thread only. */
+/* Returns NULL if this program can apply the entry.  Otherwise returns a phrase for an error
+ * message, such as "an unknown command".  A node must never store such an entry in its log.  The
+ * function uses static buffers, so only one thread may call it. */
 const char *record_unknown_part(const struct record *record);
-bool record_type_is_known(const struct record *record); /* without decoding the payload */
+/* Returns true if this program knows the record's kind and cost.  Does not decode the payload. */
+bool record_type_is_known(const struct record *record);
 
 /* ---- configurations: the payload of a RAFT_MEMBERS entry */
 
 struct configuration {
     struct raft_members members;
-    char raft_addr[MEMBERS_MAX][ADDRESS_MAX + 1]; /* in the order of members, as are the next two */
-    /* The plan for each learner, logged so that any leader can complete the change. */
-    bool stays[MEMBERS_MAX];       /* never promoted automatically */
-    raft_id replaces[MEMBERS_MAX]; /* the member removed in the step that promotes it; 0: none */
+    /* Element i of `raft_addr`, `stays` and `replaces` belongs to members.at[i]. */
+    char raft_addr[MEMBERS_MAX][ADDRESS_MAX + 1];
+    /* `stays` and `replaces` say what is to become of each learner.  They are in the log, so that a
+     * new leader can complete a change that its predecessor began. */
+    bool stays[MEMBERS_MAX]; /* True if the learner must not be promoted to voter automatically. */
+    /* The id of the member to remove when the learner is promoted, or 0 for none. */
+    raft_id replaces[MEMBERS_MAX];
 };
 
-/* What encoding asserts and decoding checks.  Decoding also requires each voter's incarnation. */
+/* Returns false if there are no voters or too many, or if the configuration has a duplicate id, an
+ * invalid address or flags that contradict each other. */
 bool configuration_valid(const struct configuration *configuration);
 
+/* The configuration must be valid.  The caller owns the returned blob. */
 struct blob *configuration_encode(const struct configuration *configuration);
 enum { CONFIGURATION_SIZE_MAX = 16 * 1024 };
-/* ERR_CORRUPT if malformed or invalid: no voter, too many voters, a duplicate id, contradictory
- * flags or an invalid address.  ERR_FOREIGN if its cluster version is not supported. */
+/* Returns ERR_CORRUPT if the bytes are malformed, if configuration_valid fails, or if a voter has
+ * no incarnation (the id of its data directory).  Returns ERR_FOREIGN if the configuration's
+ * cluster version is newer than this program. */
 MUST_CHECK enum err configuration_decode(struct slice bytes, struct configuration *out);
 
-/* What a witness knows of the members.  Its parts are not decoded yet. */
+/* A witness (a voter that stores no log) cannot learn the members from log entries.  So the leader
+ * sends it a roster: the current configuration, and each member's name and addresses.  The slices
+ * hold bytes that are still encoded. */
 struct roster {
-    raft_index index; /* of the configuration's entry */
+    raft_index index; /* The log index of the entry that holds the configuration. */
     struct slice configuration;
     uint32_t n;
-    struct slice announcements[MEMBERS_MAX]; /* commands */
+    /* Each of the first `n` elements is one member's encoded COMMAND_ANNOUNCE. */
+    struct slice announcements[MEMBERS_MAX];
 };
 struct blob *roster_encode(const struct roster *roster);
-MUST_CHECK bool roster_decode(struct slice bytes, struct roster *out); /* points into `bytes` */
+/* Returns false if the bytes are malformed.  The slices in `out` point into `bytes`. */
+MUST_CHECK bool roster_decode(struct slice bytes, struct roster *out);
 
-/* The member's index, or -1. */
+/* Returns the position of the member in members.at, or -1 if `id` is not a member. */
 int configuration_slot(const struct configuration *configuration, raft_id id);
 
 /* ---- commands: the payload of a RAFT_DATA entry
@@ -92,83 +110,105 @@ int configuration_slot(const struct configuration *configuration, raft_id id);
  * that begins with its type. */
 
 enum command_type {
-    COMMAND_PROGRAM = 1,  /* operations on keys, in order, all or nothing */
-    COMMAND_ANNOUNCE = 2, /* a member publishes its name and addresses; takes no header */
+    COMMAND_PROGRAM = 1, /* Runs a list of operations on keys as one atomic transaction. */
+    /* Publishes a member's name and addresses.  This command never has a header. */
+    COMMAND_ANNOUNCE = 2,
     COMMAND_SET_ROLE = 3,
     COMMAND_DELETE_ROLE = 4,
     COMMAND_SET_TOKEN = 5,
     COMMAND_DELETE_TOKEN = 6,
-    COMMAND_TIME = 7,    /* only advances the state's clock to the entry's time stamp; no header */
-    COMMAND_HEADER = 8,  /* not a type of body: the first byte of a header */
-    COMMAND_COMPACT = 9, /* revisions before this one can no longer be read */
+    /* Only advances the state's wall clock to the entry's time stamp, so that tokens expire in an
+     * idle cluster.  This command never has a header. */
+    COMMAND_TIME = 7,
+    COMMAND_HEADER = 8,  /* This is not a command, but the first byte of the optional header. */
+    COMMAND_COMPACT = 9, /* Drops the history before a revision. */
     COMMAND_SET_LEASE = 10,
-    COMMAND_END_LEASE = 11,       /* it has expired, or was revoked: its keys are deleted */
-    COMMAND_KEEP_LEASE = 12,      /* answered by the leader; never in the log; no idempotency key */
-    COMMAND_EDIT_AUTH = 13,       /* a struct auth_edit */
-    COMMAND_RENEW_LEASE = 14,     /* the leader may answer this lease's keepalives in this term */
-    COMMAND_UNUSED = 15,          /* no command has this type */
-    COMMAND_BACKUP_VERIFIED = 16, /* a client has verified a backup, at the entry's time */
-    COMMAND_JUMP = 17,            /* the revision jumps ahead, after `holdfast recover` */
-    COMMAND_IMPORT = 18,          /* a struct import_step */
-    COMMAND_LIMITS = 19,          /* the leader sets the charge limit and the quota */
-    COMMAND_LEASE_TIME = 20,      /* advances the lease clock */
+    COMMAND_END_LEASE = 11, /* Expires or revokes a lease, and deletes its keys. */
+    /* A keepalive for a lease.  The leader answers it from memory, so it never enters the log, and
+     * cannot have an idempotency key. */
+    COMMAND_KEEP_LEASE = 12,
+    COMMAND_EDIT_AUTH = 13, /* Makes one change to users or roles (struct auth_edit). */
+    /* Records that a lease gets keepalives in this term.  The leader logs this before it answers
+     * the first keepalive, so that a later leader does not count the time as silence. */
+    COMMAND_RENEW_LEASE = 14,
+    COMMAND_UNUSED = 15,          /* No command has this number. */
+    COMMAND_BACKUP_VERIFIED = 16, /* Records the time at which a client has verified a backup. */
+    /* Raises the revision after `holdfast recover`, above any revision that clients of the lost
+     * cluster can have seen. */
+    COMMAND_JUMP = 17,
+    COMMAND_IMPORT = 18, /* Applies one step of an import from etcd (struct import_step). */
+    /* Sets the two limits on space: the quota, and the charge limit, which says how far writes may
+     * grow the members' files. */
+    COMMAND_LIMITS = 19,
+    /* Advances the lease clock: the total time for which leaders have led.  A new leader uses that
+     * clock to continue the leases' countdowns. */
+    COMMAND_LEASE_TIME = 20,
     COMMAND_TYPES,
-    /* Stands for the additions of the next release, so only a test's program supports it.  It is
-     * encoded and applied as a program. */
+    /* Stands in for a command of the next release in the tests of upgrades.  Only the test builds
+     * support this type, which they treat like COMMAND_PROGRAM. */
     COMMAND_NEXT = 63,
 };
 
-/* A program is a flat list of operations, some of which skip those that follow.  Every write of
- * both APIs is one.  "If a = 1 then set b else get b" becomes
- *
- *     0  KV_GUARD a = 1, skip 2
- *     1  KV_SET b
- *     2  KV_SKIP 1
- *     3  KV_GET b
- *
- * Guards see the state before the program; other operations see the effects of earlier ones. */
 enum kv_op_type {
-    KV_SET = 1, /* one key */
-    KV_ADD = 2, /* to one key's decimal 64-bit integer; an absent key counts as 0 */
+    KV_SET = 1, /* Sets the value of one key. */
+    KV_ADD = 2, /* Adds to a key's value, a decimal 64-bit integer.  An absent key counts as 0. */
     KV_DELETE = 3,
     KV_GET = 4,
-    KV_GUARD = 5,  /* a comparison; skips unless it holds for every key in its scope */
-    KV_SKIP = 6,   /* always skips.  Also the result of an operation that was skipped */
-    KV_REVERT = 7, /* makes the keys what they were at `as_of`; the only operation of its program */
-    KV_IMPORT = 8, /* not an operation: the type of an import step's result */
-    KV_APPEND = 9, /* creates a key: the prefix, then the revision and the operation's index */
-    KV_POP = 10,   /* deletes and returns the first key of a prefix; or claims one, see `to` */
-    KV_TOUCH = 11, /* restarts a key's own lease with `ttl_ms`; makes no revision */
+    /* Compares each key in its scope.  If a comparison fails, the next `skip` operations are
+     * skipped. */
+    KV_GUARD = 5,
+    /* Always skips the next `skip` operations.  The result of any skipped operation also has this
+     * type. */
+    KV_SKIP = 6,
+    /* Restores keys to their values at the revision `as_of`.  A revert must be the only operation
+     * of its transaction. */
+    KV_REVERT = 7,
+    KV_IMPORT = 8, /* This is not an operation, but the type of the result of an import step. */
+    /* Adds an item to a queue.  The new key is the prefix in `key`, followed by the new revision
+     * and the index of this operation. */
+    KV_APPEND = 9,
+    /* Takes an item from a queue: deletes and returns the first key with the prefix in `key`.  If
+     * `to` is set, the pop claims the item instead of deleting it. */
+    KV_POP = 10,
+    /* Restarts the time to live of a key, with `ttl_ms`.  Creates no new revision. */
+    KV_TOUCH = 11,
 };
-enum { APPEND_SUFFIX_SIZE = 26 }; /* "00000000000000000064-00002" */
+/* The size of what KV_APPEND adds to the prefix, such as "00000000000000000064-00002". */
+enum { APPEND_SUFFIX_SIZE = 26 };
 
-/* A revert's action for a key that differs.  Keys with a lease, then or now, are skipped. */
+/* What a revert does with a key that has changed since the target revision.  A key is skipped if it
+ * had a lease at that revision, or has one now. */
 enum revert_action { REVERT_PUT = 1, REVERT_DELETE, REVERT_SKIP };
 
 enum kv_scope {
     SCOPE_KEY = 0,
-    SCOPE_PREFIX = 1, /* the keys that begin with `key`, which may be empty */
-    SCOPE_RANGE = 2,  /* the keys from `key`, which may be empty, up to `end` */
+    SCOPE_PREFIX = 1, /* All keys that begin with `key`.  The prefix may be empty. */
+    SCOPE_RANGE = 2,  /* All keys from `key` up to `end`.  An empty `key` means no lower bound. */
 };
 
+/* A set, add, delete, touch or get of a single key may have a condition.  If the condition does not
+ * hold, the whole transaction fails and changes nothing. */
 enum kv_condition {
     CONDITION_NONE = 0,
-    CONDITION_REVISION = 1, /* the key's revision equals `revision`; 0: it does not exist */
+    /* The key's revision must equal `revision`.  Revision 0 means that the key must not exist. */
+    CONDITION_REVISION = 1,
     CONDITION_EXISTS = 2,
 };
-/* A set, add, delete, touch or get of one key may have a condition; if unmet, the program fails. */
 
-/* The field that a guard tests.  Numbers are compared as int64_t.  An absent key has revisions,
- * version and lease 0, and fails every value comparison. */
+/* The property of a key that a KV_GUARD compares.  Numbers are compared as int64_t.  For an absent
+ * key, the revisions, the version and the lease are 0, and every comparison of the value fails. */
 enum kv_aspect {
-    ASPECT_EXISTS = 1, /* `number` is 0 or 1, and the relation RELATION_EQ */
-    ASPECT_VALUE,      /* compared as bytes */
+    /* The operand `number` must be 0 or 1, and the relation must be RELATION_EQ. */
+    ASPECT_EXISTS = 1,
+    ASPECT_VALUE, /* The value is compared bytewise with the operand `value`. */
     ASPECT_REVISION,
     ASPECT_CREATE_REVISION,
     ASPECT_VERSION,
     ASPECT_LEASE,
-    ASPECT_NUMBER, /* the value as an integer, 0 if absent; any other value fails the program */
-    ASPECT_COUNT,  /* of the keys in a prefix or range */
+    /* The value is read as a decimal integer, and an absent key counts as 0.  A value that is not
+     * an integer makes the transaction fail. */
+    ASPECT_NUMBER,
+    ASPECT_COUNT, /* The number of keys in a prefix or range is compared. */
 };
 enum kv_relation {
     RELATION_EQ = 1,
@@ -179,47 +219,71 @@ enum kv_relation {
     RELATION_GTE
 };
 
-/* Fields that its type and scope do not use are zero. */
+/* One operation of a transaction.  Fields that its type and scope do not use must be zero. */
 struct kv_op {
     enum kv_op_type type;
     enum kv_scope scope;
-    struct slice key; /* at most KEY_SIZE_MAX bytes; not empty with SCOPE_KEY */
+    /* The key, the prefix or the start of the range, at most KEY_SIZE_MAX bytes.  Must not be empty
+     * with SCOPE_KEY. */
+    struct slice key;
     union {
-        struct slice end; /* SCOPE_RANGE: excluded; size 0: no bound */
-        struct slice to;  /* KV_POP, if not empty: claims the first unclaimed key, under this */
+        /* With SCOPE_RANGE, the first key after the range.  Empty means no upper bound. */
+        struct slice end;
+        /* If this prefix is not empty, a KV_POP leaves the item in the queue and claims it.  The
+         * pop takes the first item that has no claim, and creates a key under this prefix as its
+         * claim. */
+        struct slice to;
     };
-    struct slice value; /* of the key that is put, or for ASPECT_VALUE; 0..VALUE_SIZE_MAX bytes */
-    uint64_t number;    /* KV_ADD: the increment, an int64_t.  Other guards: the operand.  KV_GET of
-                         * a prefix or range, unless `deferrable`: the limit, 1..PAGE_KEYS_MAX */
+    /* The value to store, or the operand of a guard with ASPECT_VALUE.  At most VALUE_SIZE_MAX
+     * bytes. */
+    struct slice value;
+    /* The meaning of `number` depends on the type:
+     *
+     *     KV_ADD    the increment, as an int64_t
+     *     KV_GUARD  the operand of the comparison, except for ASPECT_VALUE
+     *     KV_GET    the most keys to return from a prefix or range, from 1 to PAGE_KEYS_MAX;
+     *               unused if `deferrable` is set */
+    uint64_t number;
     enum kv_condition condition;
-    uint64_t revision; /* for CONDITION_REVISION */
+    /* The revision that CONDITION_REVISION expects.  A KV_REVERT with a nonzero revision fails with
+     * ERR_CONDITION_FAILED if a key that it affects has changed since that revision, such as after
+     * a preview. */
+    uint64_t revision;
 
-    /* KV_SET.  A lease is also for a key that KV_ADD or KV_APPEND creates; a claim needs one. */
-    uint64_t lease;              /* 0: none */
-    uint64_t ttl_ms;             /* grants a new lease for this key alone; 0: the lease exists */
-    bool keep_value, keep_lease; /* these stay as they are; the first needs CONDITION_EXISTS */
+    /* The id of the lease to attach the key to, or 0 for none.  KV_ADD uses the lease only if it
+     * creates the key.  A KV_POP that claims an item must have a lease, for the claim. */
+    uint64_t lease;
+    /* If `ttl_ms` is not 0, the operation creates `lease`, for this key alone.  If it is 0, `lease`
+     * must already exist.  KV_TOUCH uses `ttl_ms` without `lease`. */
+    uint64_t ttl_ms;
+    /* If set, the key keeps its current value or its current lease.  `keep_value` requires
+     * CONDITION_EXISTS. */
+    bool keep_value, keep_lease;
 
-    bool has_min, has_max; /* KV_ADD: a sum beyond the bounds fails with ERR_OUT_OF_RANGE */
+    /* A KV_ADD whose sum is below `min` or above `max` fails with ERR_OUT_OF_RANGE.  Each bound
+     * applies only if its flag is set. */
+    bool has_min, has_max;
     int64_t min, max;
 
-    /* KV_GET */
-    bool deferrable; /* the result may be a view to read at, in place of items; a prefix or range
-                      * always is.  Such reads have no size limit, and need no condition */
-    uint64_t as_of;  /* only if `deferrable`: reads this earlier revision; 0: the current state */
+    /* If set, a KV_GET may return a position in the history instead of the items, and the requester
+     * then reads the items at that position.  A get of a prefix or range always does so.  A read of
+     * this kind has no size limit, and cannot have a condition. */
+    bool deferrable;
+    /* A KV_REVERT restores this revision, which must not be 0.  A `deferrable` KV_GET reads at this
+     * earlier revision, or reads the current state if it is 0. */
+    uint64_t as_of;
 
-    /* KV_REVERT.  `as_of` is required.  With a `revision`, it fails with ERR_CONDITION_FAILED if
-     * a key has changed after that one, unless the key is skipped or stays absent both before and
-     * after the change. */
-    bool dry_run; /* only reports what it would do */
+    bool dry_run; /* If set, a KV_REVERT only reports what it would change. */
 
-    /* KV_GUARD */
+    /* A KV_GUARD tests "`aspect` of the key `relation` operand", such as "version < 3". */
     enum kv_aspect aspect;
     enum kv_relation relation;
-    bool holds_if_empty; /* else an empty prefix or range counts as one absent key */
-    uint16_t skip;       /* also KV_SKIP: how many of the following operations */
+    /* If set, a guard on a prefix or range without keys holds.  Otherwise the guard is evaluated as
+     * for one absent key. */
+    bool holds_if_empty;
+    uint16_t skip; /* How many of the following operations a failed KV_GUARD or a KV_SKIP skips. */
 };
 
-/* False for read-only operations. */
 static inline bool kv_op_writes(const struct kv_op *op)
 {
     return op->type == KV_SET || op->type == KV_ADD || op->type == KV_DELETE ||
@@ -227,7 +291,9 @@ static inline bool kv_op_writes(const struct kv_op *op)
            (op->type == KV_REVERT && !op->dry_run);
 }
 
-/* Claims must not be mistaken for the keys that they claim. */
+/* Returns true if one of the two prefixes of a KV_POP, `key` for the queue and `to` for the claims,
+ * begins with the other.  Such a pop is invalid, because claims could be mistaken for items of the
+ * queue. */
 static inline bool kv_op_overlaps_claims(const struct kv_op *op)
 {
     return slice_has_prefix(op->key, op->to) || slice_has_prefix(op->to, op->key);
@@ -235,20 +301,20 @@ static inline bool kv_op_overlaps_claims(const struct kv_op *op)
 
 struct member_info {
     raft_id id;
-    struct slice name;      /* must pass node_name_valid */
-    struct slice raft_addr; /* must pass address_valid */
+    struct slice name;      /* The name must pass node_name_valid. */
+    struct slice raft_addr; /* Both addresses must pass address_valid. */
     struct slice http_addr;
 };
 
-/* Commands are made of client input, so their encoders do not assert: given something that the
- * decoder would reject, they return NULL, or size 0.  node_submit refuses a write without a
- * command.  Two take no client input: command_encode_announce, command_encode_as_user. */
-
-/* 0..PROGRAM_OPS_MAX operations.  NULL also if the result would exceed COMMAND_SIZE_MAX. */
+/* Encodes up to PROGRAM_OPS_MAX operations.  Returns NULL if there are more, if an operation is
+ * invalid, or if the command would exceed COMMAND_SIZE_MAX. */
 struct blob *command_encode_program(const struct kv_op *ops, uint32_t n);
-/* Compiles a transaction, 0..BATCH_OPS_MAX operations in all: n_if guards, whose `skip` is ignored,
- * n_then operations that are applied if all of them hold, and n_else that are applied otherwise.
- * The program always has its KV_SKIP, at index n_if + n_then. */
+/* Encodes an if-then-else transaction.  `ops` holds `n_if` guards, then `n_then` operations to
+ * apply if all guards hold, then `n_else` operations to apply otherwise.  The total is at most
+ * BATCH_OPS_MAX.
+ *
+ * The function sets each guard's `skip`, and always inserts a KV_SKIP at index n_if + n_then.
+ * Returns NULL like command_encode_program. */
 struct blob *command_encode_txn(const struct kv_op *ops, uint32_t n_if, uint32_t n_then,
                                 uint32_t n_else);
 struct blob *command_encode_limits(uint64_t charge_limit, uint64_t quota);
@@ -256,88 +322,120 @@ struct blob *command_encode_compact(uint64_t revision);
 struct blob *command_encode_backup_verified(void);
 struct blob *command_encode_announce(const struct member_info *member);
 
-/* ---- roles and tokens; their commands are also the rows of the state */
-
 struct blob *command_encode_role(const struct auth_role *role);
 struct blob *command_encode_delete_role(struct slice name);
 struct blob *command_encode_token(const struct auth_token *token);
-/* By name, or by id as 16 hexadecimal digits. */
+/* `name_or_id` is the token's name, or its id as 16 hexadecimal digits. */
 struct blob *command_encode_delete_token(struct slice name_or_id);
 struct blob *command_encode_time(void);
 struct blob *command_encode_edit(const struct auth_edit *edit);
-/* Returns a copy of the command whose header names an identity.  The command is then checked
- * against this token's permissions at apply time, and refused once the user's password is of
- * another generation.  Token 0: a node vouches for the command, which is then applied even if auth
- * is enabled.  The result may be larger than COMMAND_SIZE_MAX. */
+/* Returns a copy of the command with the requester's token id in its header.  When the entry is
+ * applied, each node checks the command against that token's permissions.  `generation` counts the
+ * changes of the user's password: the command is refused if the password has changed since.
+ *
+ * Token 0 means that a node itself vouches for the command, so it is applied without a check of
+ * permissions.  The copy may be larger than COMMAND_SIZE_MAX. */
 struct blob *command_encode_as_user(uint64_t token, uint32_t generation, struct slice command);
-struct slice command_body(struct slice command); /* without the header, if there is a valid one */
-bool command_has_type(struct slice command, enum command_type type); /* without decoding it */
-bool command_uses_keys(struct slice command); /* a program, or a client's command for a lease */
-
-/* ---- leases */
+/* Returns the command without its header.  If it has no valid header, returns the whole command. */
+struct slice command_body(struct slice command);
+/* Looks only at the first byte of the body, so the command may still be invalid. */
+bool command_has_type(struct slice command, enum command_type type);
+/* Returns true for a transaction on keys, and for the grant, end or keepalive of a lease. */
+bool command_uses_keys(struct slice command);
 
 struct lease_info {
-    uint64_t id;        /* random, not 0 */
-    uint64_t ttl_ms;    /* LEASE_TTL_MIN_MS..LEASE_TTL_MAX_MS */
-    uint64_t owner;     /* the token whose share it counts for; 0: none.  Set at apply time */
-    bool single;        /* created for one key with a time to live; deleted with that key */
-    raft_index granted; /* the entry that granted or touched it, since an id may be reused; or 0 */
+    uint64_t id;     /* The id is never 0. */
+    uint64_t ttl_ms; /* The time to live, from LEASE_TTL_MIN_MS to LEASE_TTL_MAX_MS. */
+    /* The id of the token that created the lease, or 0.  The lease counts against that token's
+     * share of the limit on leases.  The state machine sets this field when it applies the
+     * grant. */
+    uint64_t owner;
+    /* True if the lease was created implicitly, for one key with a time to live.  Such a lease is
+     * deleted with its key. */
+    bool single;
+    /* The log index of the entry that granted the lease or last restarted it with KV_TOUCH, or 0 if
+     * unknown.  The index distinguishes two grants with the same id. */
+    raft_index granted;
 };
 struct blob *command_encode_lease(const struct lease_info *lease);
+/* Encodes a command that ends the lease and deletes its keys. */
 struct blob *command_encode_end_lease(uint64_t id);
-/* The same, unless the id has been granted again since. */
+/* Encodes a command that ends the lease only if its `granted` index is still lease->granted.  So a
+ * late expiry cannot end a lease that was granted again or restarted in the meantime. */
 struct blob *command_encode_expiry(const struct lease_info *lease);
-/* The same, but fails with ERR_CONDITION_FAILED while a key is bound to the lease. */
+/* Encodes a command that ends the lease, but fails with ERR_CONDITION_FAILED if a key is attached
+ * to it. */
 struct blob *command_encode_end_unused_lease(uint64_t id);
-/* `readonly`: reports the remaining time without renewing. */
+/* Encodes a keepalive.  With `readonly`, it only asks for the remaining time and does not extend
+ * the lease. */
 struct blob *command_encode_keep_lease(uint64_t id, bool readonly);
 struct blob *command_encode_renew_lease(uint64_t id);
-struct blob *command_encode_jump(uint64_t min_revision); /* 0..JUMP_REVISION_MAX */
-/* 1..LEASE_TTL_MAX_MS.  Also times the new leases up to the entry `granted`, which is not 0. */
+/* `min_revision` is a lower bound for the new revision, from 0 to JUMP_REVISION_MAX. */
+struct blob *command_encode_jump(uint64_t min_revision);
+/* Encodes a command that advances the lease clock (the total time for which leaders have led) by
+ * `elapsed_ms`, from 1 to LEASE_TTL_MAX_MS.  New leases that were granted up to the log index
+ * `granted_up_to` begin their countdown on that clock with this command.  The index must not be
+ * 0. */
 struct blob *command_encode_lease_time(uint64_t elapsed_ms, raft_index granted_up_to);
 
-/* Decode a COMMAND_SET_ROLE or COMMAND_SET_TOKEN; slices borrow from `bytes`.  False if invalid. */
+/* Each of these decodes the body of one command: COMMAND_SET_ROLE, COMMAND_SET_TOKEN or
+ * COMMAND_EDIT_AUTH.  They return false if the bytes are invalid.  The slices in `out` point into
+ * `bytes`. */
 bool role_decode(struct slice bytes, struct auth_role *out);
 bool token_decode(struct slice bytes, struct auth_token *out);
-bool edit_decode(struct slice bytes, struct auth_edit *out); /* a COMMAND_EDIT_AUTH's `subject` */
-
-/* ---- imports (docs/internals/MVCC.md)
- *
- * Changes are items (kv_page_add_change) with the source's numbers.  A step has at most
- * IMPORT_ITEMS_MAX changes or leases. */
+bool edit_decode(struct slice bytes, struct auth_edit *out);
 
 enum import_action {
-    IMPORT_BEGIN = 1,    /* locks out clients, and any earlier session.  `revision` is the source's,
-                          * or 0 to only take over an import that is under way */
-    IMPORT_CLEAR,        /* removes some of the keys */
-    IMPORT_LOAD,         /* changes in any order, up to `revision`; the history ends there */
-    IMPORT_APPEND,       /* the copy is exact at `revision`; the changes are the next revisions */
-    IMPORT_RESET_LEASES, /* each lease lasts only as long as it has keys, unless it is set again */
+    /* Starts a session, and blocks the clients' access to keys and any earlier session.  `revision`
+     * is etcd's current revision, or 0 to only take over an import that is already under way. */
+    IMPORT_BEGIN = 1,
+    /* Deletes up to IMPORT_ITEMS_MAX keys.  The importer repeats this step to empty the store. */
+    IMPORT_CLEAR,
+    /* Stores changes in any order, each with its own revision up to `revision`.  Revisions before
+     * `revision` cannot be read afterwards. */
+    IMPORT_LOAD,
+    /* Declares that the keys equal etcd's at `revision`, and applies the changes of the revisions
+     * that follow, in order. */
+    IMPORT_APPEND,
+    /* Marks all leases to end with their last key.  IMPORT_SET_LEASES then restores the leases that
+     * still exist in etcd. */
+    IMPORT_RESET_LEASES,
     IMPORT_SET_LEASES,
-    IMPORT_FINISH, /* admits clients.  The copy must be exact at `revision`, or empty */
+    /* Ends the session and admits clients again.  Fails unless the keys equal etcd's at `revision`,
+     * or the store is empty. */
+    IMPORT_FINISH,
 };
 
 struct import_step {
     enum import_action action;
-    uint64_t session; /* random, not 0 */
-    uint64_t source;  /* IMPORT_BEGIN: its cluster id */
+    uint64_t session; /* A random nonzero number that identifies one run of the importer. */
+    uint64_t source;  /* The id of the etcd cluster.  Only IMPORT_BEGIN uses it. */
     uint64_t revision;
+    /* At most IMPORT_ITEMS_MAX elements: changes from kv_page_add_change, which carry etcd's
+     * revisions and versions, or leases from import_add_lease. */
     struct slice items;
 };
 struct blob *command_encode_import(const struct import_step *step);
 bool import_step_decode(struct slice bytes, struct import_step *out);
-void import_add_lease(struct kv_page *leases, const struct lease_info *lease); /* id and TTL */
-bool import_next_lease(struct slice *leases, struct lease_info *out); /* takes the first off */
-/* What a key adds to the digest of a copy, modulo 2^64.  Ignores item->value. */
+/* Appends the id and the time to live of a lease to the items of an IMPORT_SET_LEASES. */
+void import_add_lease(struct kv_page *leases, const struct lease_info *lease);
+/* Removes the first lease from `leases`.  Returns false if no valid lease is left. */
+bool import_next_lease(struct slice *leases, struct lease_info *out);
+/* Returns a hash of one key with its metadata and its value.  The importer compares the sum of
+ * these hashes (modulo 2^64) over etcd's keys with the sum over the imported keys.
+ * `value_checksum` stands for the value, so item->value is ignored. */
 uint64_t import_digest(const struct kv_item *item, uint64_t value_checksum);
 
-/* ---- idempotency keys */
-
 struct idempotency {
-    struct slice key;     /* size 0: the command only acknowledges others */
-    struct slice done;    /* keys whose results are no longer needed, separated by spaces */
-    uint64_t fingerprint; /* of the request; a retry has the same one */
-    uint32_t window_ms;   /* how long the result is kept */
+    /* The client's key for this write.  If it is empty, the command only delivers `done`. */
+    struct slice key;
+    /* Idempotency keys of earlier writes, separated by spaces.  The client has received their
+     * results, so the cluster may drop them. */
+    struct slice done;
+    /* A hash of the request.  It detects a client that uses one idempotency key for two different
+     * requests. */
+    uint64_t fingerprint;
+    uint32_t window_ms; /* How long the cluster keeps the result for retries. */
 };
 static inline bool idempotency_is_given(const struct idempotency *idempotency)
 {
@@ -345,73 +443,100 @@ static inline bool idempotency_is_given(const struct idempotency *idempotency)
 }
 bool idempotency_key_valid(struct slice key);
 bool idempotency_done_valid(struct slice done);
-bool idempotency_next_done(struct slice *done, struct slice *key); /* takes the first key off */
-/* Returns a copy of the command whose header has this key.  The result may be larger than
- * COMMAND_SIZE_MAX. */
+/* Removes the first key from the space-separated list `done`.  Returns false if the list is
+ * empty. */
+bool idempotency_next_done(struct slice *done, struct slice *key);
+/* Returns a copy of the command with `idempotency` in its header, or NULL if `idempotency` is
+ * invalid.  The copy may be larger than COMMAND_SIZE_MAX. */
 struct blob *command_encode_idempotent(const struct idempotency *idempotency, struct slice command);
-bool command_is_idempotent(struct slice command); /* it has an idempotency key */
+/* Returns true if the command's header has an idempotency key. */
+bool command_is_idempotent(struct slice command);
 
-/* Their rows in the state.  The row whose key is IDEMPOTENCY_ROW alone holds the clock. */
+/* The state stores each result in a row whose key is the byte IDEMPOTENCY_ROW, the owner's token id
+ * (8 bytes) and the idempotency key.  The row whose key is only that first byte holds struct
+ * idempotency_clock. */
 enum {
     IDEMPOTENCY_ROW = 'i',
     IDEMPOTENCY_ROW_KEY_MAX = 9 + IDEMPOTENCY_KEY_MAX,
     IDEMPOTENCY_CLOCK_SIZE = 24
 };
 struct idempotency_row {
-    uint64_t owner; /* the token; 0: none */
+    uint64_t owner; /* The id of the token that sent the write, or 0 if there was none. */
     struct slice key;
     uint64_t fingerprint;
-    uint64_t since_ms; /* by idempotency_clock */
+    uint64_t since_ms; /* When the result was stored, as a reading of struct idempotency_clock. */
     uint32_t window_ms;
-    struct slice result; /* for result_decode */
+    struct slice result; /* The encoded result of the write, for result_decode. */
 };
+/* The clock by which stored results expire.  It adds up the time between log entries of the same
+ * term, so that a new leader with a different wall clock cannot expire results early. */
 struct idempotency_clock {
-    uint64_t elapsed_ms; /* at the entry with this term and time stamp: */
+    /* The clock read `elapsed_ms` at the log entry that has `term` and the time stamp
+     * `stamp_ms`. */
+    uint64_t elapsed_ms;
     raft_term term;
     uint64_t stamp_ms;
 };
 struct slice idempotency_row_key(uint64_t owner, struct slice key,
                                  unsigned char out[IDEMPOTENCY_ROW_KEY_MAX]);
-struct blob *idempotency_row_encode(const struct idempotency_row *row); /* the value */
+/* Encodes only the value of the row.  idempotency_row_key makes its key. */
+struct blob *idempotency_row_encode(const struct idempotency_row *row);
 bool idempotency_row_decode(struct slice key, struct slice value, struct idempotency_row *out);
 void idempotency_clock_encode(const struct idempotency_clock *clock,
                               unsigned char out[IDEMPOTENCY_CLOCK_SIZE]);
 bool idempotency_clock_decode(struct slice value, struct idempotency_clock *out);
 
-/* A decoded command. */
+/* A decoded command.  Fields that its type does not use are zero. */
 struct command {
-    enum command_type type;       /* of the body */
-    uint16_t version;             /* the cluster version that it needs */
-    uint64_t as;                  /* id of the requesting token; 0: no permission check */
-    uint32_t generation;          /* of that token's password, when the command was accepted */
-    bool vouched;                 /* it is from a node, or from the holder of its root token */
-    uint32_t n;                   /* program: its operations, */
-    struct kv_op *ops;            /* in the caller's array */
-    struct member_info member;    /* announce */
-    uint64_t revision;            /* compact */
-    uint64_t min_revision;        /* jump: the least one to jump to, or 0 */
-    raft_index granted_up_to;     /* lease time */
-    uint64_t elapsed_ms;          /* lease time */
-    uint64_t charge_limit, quota; /* limits */
+    enum command_type type;
+    uint16_t version; /* The lowest cluster version under which this command may be logged. */
+    /* The id of the token whose permissions the command is checked against, or 0 for none. */
+    uint64_t as;
+    /* The number of changes of that token's password when a node accepted the command.  If the
+     * password has changed again by the time the entry is applied, the command is refused. */
+    uint32_t generation;
+    /* True if a node itself, or the holder of its root token, issued the command.  Such a command
+     * needs no permission. */
+    bool vouched;
+    /* A COMMAND_PROGRAM has `n` operations in `ops`, the array that was passed to
+     * command_decode. */
+    uint32_t n;
+    struct kv_op *ops;
+    struct member_info member; /* The member that a COMMAND_ANNOUNCE describes. */
+    uint64_t revision;         /* The oldest revision that a COMMAND_COMPACT keeps readable. */
+    uint64_t min_revision;     /* A COMMAND_JUMP raises the revision to at least this number. */
+    /* A COMMAND_LEASE_TIME has these two fields, which command_encode_lease_time explains. */
+    raft_index granted_up_to;
+    uint64_t elapsed_ms;
+    /* The two limits on space that a COMMAND_LIMITS sets, in bytes. */
+    uint64_t charge_limit, quota;
     struct import_step import;
-    struct lease_info lease;        /* set lease; end, keep, renew: the id */
-    bool readonly;                  /* keep lease: does not renew it */
-    bool if_unused;                 /* end lease: only if no key is bound to it */
-    struct idempotency idempotency; /* zeros: it has no idempotency key */
-    struct slice subject;           /* set role or token: the command's bytes, for role_decode and
-                                     * token_decode, which then succeed; delete: the name or id */
+    /* A COMMAND_SET_LEASE fills all of `lease`, a COMMAND_END_LEASE fills `id` and `granted`, and
+     * the other commands for one lease fill only `id`. */
+    struct lease_info lease;
+    bool readonly;  /* If set, a COMMAND_KEEP_LEASE only asks for the remaining time. */
+    bool if_unused; /* If set, a COMMAND_END_LEASE fails while the lease has keys. */
+    struct idempotency idempotency; /* All zero if the command's header has no idempotency key. */
+    /* The role or token that the command is about.  For a delete, `subject` is its name or id.  For
+     * a set or an edit, `subject` is the command's whole body, which role_decode, token_decode or
+     * edit_decode is sure to accept. */
+    struct slice subject;
 };
 
-/* Decodes into `ops`, an array of PROGRAM_OPS_MAX elements.  ERR_CORRUPT if invalid, or of an
- * unsupported cluster version; a program is invalid if `ops` is NULL. */
+/* Decodes a command.  The operations of a COMMAND_PROGRAM go into `ops`, an array of
+ * PROGRAM_OPS_MAX elements.  A caller that expects other types may pass NULL, which makes that type
+ * invalid.
+ *
+ * Returns ERR_CORRUPT if the command is invalid, or needs a cluster version that this program does
+ * not support. */
 MUST_CHECK enum err command_decode(struct slice bytes, struct kv_op *ops, struct command *out);
-/* The same for the payload of an entry.  False also for a command that is never logged. */
+/* Like command_decode, for the payload of a log entry.  Returns false if the command is invalid, or
+ * is a keepalive, which never belongs in the log. */
 bool command_decode_entry(struct slice bytes, struct kv_op *ops, struct command *out);
-/* A program that cannot write in any branch, and has no idempotency key or acknowledgement.  Reads
- * only the first bytes of the command. */
+/* Returns true if the command can be served as a read, without the log.  That requires a
+ * COMMAND_PROGRAM that writes in none of its branches, and has no idempotency data in its header.
+ * Only the first bytes are examined, so the command may still be invalid. */
 bool command_is_readonly(struct slice command);
-
-/* ---- results of applying a command */
 
 /* The result of one operation.  Fields that the type does not use are zero.
  *
@@ -419,11 +544,14 @@ bool command_is_readonly(struct slice command);
  * result of a set.  Their numbers therefore share the storage of a set's numbers. */
 struct kv_result {
     enum kv_op_type type;
-    bool holds;    /* True if the comparison of a KV_GUARD held. */
-    bool created;  /* True if a KV_SET or KV_ADD created its key, lease, role or token. */
-    bool more;     /* True if a KV_GET reached its limit, and the range has further keys. */
-    bool deferred; /* True if a KV_GET returns no items, so the requester reads them at `view`. */
-    bool exact;    /* True if the imported keys now equal those of the source cluster. */
+    bool holds;   /* True if the comparison of a KV_GUARD held. */
+    bool created; /* True if a KV_SET or KV_ADD created its key, lease, role or token. */
+    bool more;    /* True if a KV_GET reached its limit, and the range has further keys. */
+    /* True if a KV_GET returns no items, and the requester must read them at the position
+     * `view`. */
+    bool deferred;
+    /* True if a step of an import has left the keys equal to those of the etcd cluster. */
+    bool exact;
 
     /* After a KV_SET, KV_ADD or KV_TOUCH, `revision`, `create_revision` and `version` are those of
      * the key. */
@@ -454,7 +582,8 @@ struct kv_result {
     uint64_t digest, n_keys_and_leases;
     /* A KV_TOUCH notes here which lease the state machine must restart.  This is not encoded. */
     uint64_t touched_lease;
-    /* If `deferred` is set, the requester must read the state as of this point in the history. */
+    /* If `deferred` is set, this position in the history of changes fixes the state that the
+     * requester must read. */
     struct kv_position view;
     /* The bytes that the operation returns, at most BATCH_RESULT_MAX in all results together:
      *
@@ -472,251 +601,326 @@ void revert_add_key(struct kv_page *keys, struct slice key, enum revert_action a
 bool revert_next_key(struct slice *keys, struct slice *key, enum revert_action *action);
 
 struct command_result {
-    enum err err;          /* OK, ERR_CONDITION_FAILED, ERR_TOO_LARGE, ERR_BAD_REQUEST,
-                            * ERR_NO_INTEGER, ERR_OUT_OF_RANGE (also a future revision),
-                            * ERR_COMPACTED, ERR_KEY_NOT_FOUND.  With an identity, or on roles and
-                            * tokens: ERR_UNAUTHENTICATED, ERR_FORBIDDEN, ERR_NO_ROLE, ERR_NO_TOKEN,
-                            * ERR_TOKEN_EXISTS.  With a lease: ERR_NO_LEASE.  Beyond the charge
-                            * limit or the quota: ERR_NO_SPACE, or ERR_KEYS_FULL for a result */
-    uint64_t needed_bytes; /* beyond the charge limit: its minimum charge.  Not encoded */
-    enum write_cost cost;  /* ERR_OVERLOADED: its entry has to allow this.  Not encoded */
-    uint64_t revision;     /* the store's, after it */
-    raft_index index;      /* of the entry */
+    /* OK, or the reason why the command changed nothing.  result_err_valid in command_result.c
+     * lists the errors that can be encoded.  Two of them concern space: ERR_NO_SPACE means that the
+     * data does not fit, and ERR_KEYS_FULL that the result cannot be stored for its idempotency
+     * key. */
+    enum err err;
+    /* If the write did not fit into the disk space that the members have allocated, this is the
+     * least that it needs.  The leader can then ask for more space and retry.  This field is not
+     * encoded. */
+    uint64_t needed_bytes;
+    /* With ERR_OVERLOADED, the write was more expensive than its log entry allowed, and the leader
+     * must propose it again with this cost.  This field is not encoded. */
+    enum write_cost cost;
+    uint64_t revision; /* The revision of the store after the command. */
+    raft_index index;  /* The index and the term of the command's log entry. */
     raft_term term;
-    bool otherwise;           /* OK: a guard did not hold, as when `else` was applied */
-    bool replayed;            /* all of this is from an earlier entry with the same idempotency
-                               * key */
-    uint32_t failed_op;       /* not OK: index of the failed operation in command.ops */
-    uint64_t failed_revision; /* condition failed: the key's current revision; 0: absent */
-    /* A program that succeeds has one result for each operation, also for skipped ones.  Setting a
-     * role, a token or a lease returns one KV_SET, and so does a keepalive.  Deleting a role, a
-     * token or a lease returns one KV_DELETE.  A step of an import returns one KV_IMPORT. */
+    /* True if a guard did not hold, so that the transaction took its `else` branch. */
+    bool otherwise;
+    /* True if the write was a retry: this whole result was stored by an earlier log entry with the
+     * same idempotency key. */
+    bool replayed;
+    uint32_t failed_op; /* After an error, the index of the operation that failed. */
+    /* With ERR_CONDITION_FAILED, the current revision of the key whose condition failed, or 0 if
+     * the key is absent. */
+    uint64_t failed_revision;
+    /* The number of `results`.  A transaction that succeeds has one result for each operation, also
+     * for skipped ones.  Setting a role, a token or a lease returns one KV_SET, and so does a
+     * keepalive.  Deleting a role, a token or a lease returns one KV_DELETE.  A step of an import
+     * returns one KV_IMPORT. */
     uint32_t n;
     struct kv_result *results;
 };
 
 struct blob *result_encode(const struct command_result *result);
-/* Decodes into `results`, an array of PROGRAM_OPS_MAX elements. */
+/* Decodes the operations' results into `results`, an array of PROGRAM_OPS_MAX elements.  Returns
+ * ERR_CORRUPT if the bytes are invalid. */
 MUST_CHECK enum err result_decode(struct slice bytes, struct kv_result *results,
                                   struct command_result *out);
 
-/* ---- peer messages: a POST body (or its response's) is an envelope and then frames */
-
 enum { INCARNATION_SIZE = 16, ENVELOPE_SIZE = 64 };
-/* Each data directory has a secret key of this size, with which its node signs receipts and claims.
- */
+/* Each data directory has a secret key of this size.  The node signs messages with it that only
+ * itself must be able to verify, to detect that it has lost writes or runs twice. */
 enum { DIRECTORY_KEY_SIZE = 16 };
 
-/* Identifies sender and receiver; starts every body, in both directions.  For example:
- *
- *     request   envelope (1 -> 2) | FRAME_RAFT: append, 2 records | FRAME_RAFT: heartbeat
- *     response  envelope (2 -> 1) | any frames that server 2 has ready for server 1 */
 struct envelope {
-    uint64_t cluster; /* id of the cluster */
+    uint64_t cluster; /* The id of the sender's cluster. */
     raft_id from, to;
-    unsigned char incarnation[INCARNATION_SIZE]; /* of the sender's data directory */
+    /* The random id of the sender's data directory.  It changes if the sender loses its disk. */
+    unsigned char incarnation[INCARNATION_SIZE];
     uint32_t n_frames;
-    uint16_t cluster_version; /* the highest that the sender supports */
-    bool has_newer_frames;    /* only decoded: the sender knows frames that this program does not */
-    const char *raft_addr;    /* the sender's advertised address, or NULL.  Not encoded here: the
-                               * transport carries it separately */
+    uint16_t cluster_version; /* The highest cluster version that the sender's program supports. */
+    /* envelope_decode sets this if the sender knows a later frame version than this program.  The
+     * receiver then skips frames of unknown types. */
+    bool has_newer_frames;
+    /* The sender's advertised address, or NULL.  The address is not part of the encoded envelope,
+     * but travels in an HTTP header. */
+    const char *raft_addr;
 };
 
 void envelope_encode(const struct envelope *envelope, unsigned char out[ENVELOPE_SIZE]);
-/* ERR_BAD_REQUEST: not ours, or no common frame version; `why` gets a static sentence. */
+/* Returns ERR_BAD_REQUEST if the bytes are not a valid envelope, or if the two programs have no
+ * frame version in common.  `why` then points to a static sentence that says what is wrong. */
 MUST_CHECK enum err envelope_decode(struct slice bytes, struct envelope *out, const char **why);
 
 enum frame_type {
-    FRAME_RAFT = 1,    /* one raft_msg, with its records if it is an append */
-    FRAME_FORWARD = 2, /* a follower hands a client's command to the leader */
+    FRAME_RAFT = 1,    /* Carries one Raft message, with its log records if it is an append. */
+    FRAME_FORWARD = 2, /* A follower forwards a client's write to the leader. */
     FRAME_FORWARD_REPLY = 3,
-    FRAME_READ_INDEX = 4, /* a follower asks for an index to read at */
+    /* A follower asks the leader which index it must apply to serve a linearizable read. */
+    FRAME_READ_INDEX = 4,
     FRAME_READ_INDEX_REPLY = 5,
-    FRAME_INFO = 6, /* a follower asks for the leader's view of the cluster */
+    FRAME_INFO = 6, /* A follower asks the leader for the status of all members. */
     FRAME_INFO_REPLY = 7,
-    FRAME_DIGEST = 8,        /* the leader requests the state digest at an index, and sends the last
-                              * digest that a majority agreed on */
-    FRAME_SNAPSHOT_OPEN = 9, /* a follower asks the leader for a snapshot to fetch */
+    /* The leader asks a member for the digest (checksum) of its state at a log index, to detect
+     * diverged data. */
+    FRAME_DIGEST = 8,
+    FRAME_SNAPSHOT_OPEN = 9, /* A follower asks another member for a snapshot that it can fetch. */
     FRAME_SNAPSHOT_OPEN_REPLY = 10,
-    FRAME_SNAPSHOT_READ = 11, /* requests one chunk */
+    FRAME_SNAPSHOT_READ = 11, /* The follower asks for one chunk of that snapshot. */
     FRAME_SNAPSHOT_CHUNK = 12,
-    FRAME_CHANGE = 13, /* a change of the members, handed to the leader */
+    FRAME_CHANGE = 13, /* A follower forwards a change of the membership to the leader. */
     FRAME_CHANGE_REPLY = 14,
     FRAME_DIGEST_REPLY = 15,
-    FRAME_ACKNOWLEDGED = 16, /* a member's receipt for what it has acknowledged; a leader returns
-                              * it. */
-    FRAME_REPORT = 17,       /* a member's periodic status report: free space and measurements */
-    FRAME_REPORT_REPLY = 18, /* unless `request` is 0; measures the round trip and the clock */
+    /* A member sends the leader a signed receipt for the entries that it has acknowledged.  The
+     * leader later returns the receipt, so that the member can detect that its disk has lost those
+     * entries. */
+    FRAME_ACKNOWLEDGED = 16,
+    /* Each member regularly reports its health and its free space to the others. */
+    FRAME_REPORT = 17,
+    /* Answers a FRAME_REPORT whose `request` is not 0, so that the reporter can measure the round
+     * trip and compare the clocks. */
+    FRAME_REPORT_REPLY = 18,
 };
 enum { FRAME_TYPE_LAST = FRAME_REPORT_REPLY };
 
-/* The outcome of a forwarded request, which the follower reports to its client. */
+/* Whether a write has taken effect.  A client needs this to decide whether a retry is safe. */
 enum outcome {
     OUTCOME_APPLIED = 1,
-    OUTCOME_NOT_APPLIED = 2, /* certainly not, and never will be */
+    OUTCOME_NOT_APPLIED = 2, /* The write was not applied, and never will be. */
     OUTCOME_UNKNOWN = 3,
 };
 
 enum member_change_type {
-    MEMBER_ADD = 1, /* as a learner; promoted when caught up, unless `stay_learner` */
+    /* Adds a learner.  The leader promotes it to voter once it has caught up, unless `stay_learner`
+     * is set. */
+    MEMBER_ADD = 1,
     MEMBER_REMOVE,
-    MEMBER_REPLACE,  /* `id` is removed in the same step that promotes the new member */
-    MEMBER_PROMOTE,  /* a learner becomes a voter now */
-    MEMBER_MOVE,     /* its raft address has changed */
-    MEMBER_LEAD,     /* leadership is handed to it; id 0: to the best successor */
-    MEMBER_FINALIZE, /* raises the cluster version to the highest that all members support */
+    /* Adds the learner `new_id`, and removes the member `id` in the step that promotes the
+     * learner. */
+    MEMBER_REPLACE,
+    MEMBER_PROMOTE, /* Makes a learner a voter. */
+    MEMBER_MOVE,    /* Changes the raft address of a member. */
+    /* Transfers leadership to the member `id`, or to the best successor if `id` is 0. */
+    MEMBER_LEAD,
+    MEMBER_FINALIZE, /* Raises the cluster version to the highest that all members support. */
 };
 
 struct member_change {
     enum member_change_type type;
-    raft_id id;                      /* ADD: the new member; else the affected member */
-    raft_id new_id;                  /* REPLACE */
-    char raft_addr[ADDRESS_MAX + 1]; /* ADD, REPLACE: the new member's; MOVE: the new one */
-    /* ADD, REPLACE: set if the new member itself sends the request; else 0.  That member takes over
-     * the id of a learner that was added for its address and has never started. */
+    raft_id id;     /* The member to add, remove, replace, promote, move or make leader. */
+    raft_id new_id; /* Only MEMBER_REPLACE uses this, for the id of the new member. */
+    /* The address of the new member for MEMBER_ADD and MEMBER_REPLACE, or the member's new address
+     * for MEMBER_MOVE. */
+    char raft_addr[ADDRESS_MAX + 1];
+    /* If a new member itself asks to be added, this is the random id of its data directory.
+     * Otherwise it is 0.  A member that asks itself takes over the id of a learner that an operator
+     * has added for the same address, if that learner has never started. */
     raft_incarnation incarnation;
     bool stay_learner;
-    bool witness; /* ADD, REPLACE: the new member is one */
-    bool force;   /* even if a learner is unresponsive or lagging */
+    bool witness; /* True if the new member is a witness, a voter that stores no data. */
+    bool force;   /* If set, a learner is promoted even though it lags or is unhealthy. */
 };
 
+/* The most bytes of the message that explains why a change was refused. */
 enum { CHANGE_WHY_MAX = 400 };
 
-/* A member's disk space (docs/internals/STORAGE.md, "Space"). */
+/* What a member reports about its disk space.  Each write has a *charge*: an upper bound on the
+ * bytes that it adds to a member's state file.  The leader admits only writes whose charges the
+ * members can store (docs/internals/STORAGE.md, "Space"). */
 struct space_report {
-    uint64_t charge_limit; /* its file has blocks for the charges up to this total */
-    uint64_t free_bytes;   /* the most that it could promise beyond its last flush */
-    uint64_t entry_bytes;  /* the largest entry that its log could take; 0: it is stalled */
-    uint64_t wanted_bytes; /* from a leader: the charge of a write that waits */
+    /* The member has allocated disk blocks for all writes until the sum of their charges reaches
+     * this total. */
+    uint64_t charge_limit;
+    /* How many bytes of charges the member could store at most, beyond what it has already flushed
+     * to its state file. */
+    uint64_t free_bytes;
+    /* The size of the largest entry that the member's log could take, or 0 if it can take none. */
+    uint64_t entry_bytes;
+    /* If a write waits on the leader for disk space, the leader reports the write's size here, so
+     * that the members allocate that much. */
+    uint64_t wanted_bytes;
 };
 
-/* From best to worst; a member has the worst that applies (docs/internals/HEALTH.md). */
+/* The health of a member, from best to worst.  If several values apply, the member has the worst of
+ * them (docs/internals/HEALTH.md). */
 enum health {
     HEALTH_OK,
-    HEALTH_SLOW, /* its disk, network or clock is much worse than a majority's */
+    HEALTH_SLOW, /* The member's disk, network or clock is much worse than those of a majority. */
     HEALTH_DEFRAGMENTING,
-    HEALTH_FULL,   /* no space for new data; deletes work */
-    HEALTH_BEHIND, /* it is catching up, or does not keep up */
-    /* These cannot lead: */
+    HEALTH_FULL,   /* The member has no space for new data, but can still apply deletes. */
+    HEALTH_BEHIND, /* The member is catching up, or cannot keep up with the leader. */
+    /* A member with any of the following values cannot lead. */
     HEALTH_STOPPING,
     HEALTH_DIVERGED,
-    HEALTH_NO_SPACE, /* not even for committed entries */
-    /* These cannot vote either: */
-    HEALTH_HUNG,    /* its disk */
-    HEALTH_DAMAGED, /* it is fetching a new state */
+    HEALTH_NO_SPACE, /* The member has no space even for entries that are already committed. */
+    /* A member with any of the following values cannot vote either. */
+    HEALTH_HUNG,    /* The member's disk has stopped responding. */
+    HEALTH_DAMAGED, /* The member's state is damaged, and it is fetching a new one. */
     HEALTH_DOWN,
     HEALTHS
 };
 const char *health_name(enum health health);
 
-struct info_member { /* the leader's view of one member */
+/* What the leader knows about one member. */
+struct info_member {
     raft_id id;
     raft_index match;
-    uint64_t silence_ms; /* since its last message; UINT64_MAX: none in this term */
+    /* The time since the member's last message, or UINT64_MAX if it has sent none in this term. */
+    uint64_t silence_ms;
     bool voter;
     enum health health;
-    bool is_needed;     /* the cluster may stop if this member alone fails */
-    bool is_weak;       /* a voter that cannot be relied on, because of its health */
-    uint16_t cut;       /* the voters that it does not reach, by position; without the weak ones */
-    uint16_t supported; /* the highest cluster version, by its last message; 0: unknown */
+    bool is_needed; /* True if the cluster may stop when this member alone fails. */
+    bool is_weak;   /* True for a voter whose health is too bad to count it towards a majority. */
+    /* Bit i is set if this member cannot reach the voter members[i] of struct leader_view.  Voters
+     * with `is_weak` are left out on both sides. */
+    uint16_t cut;
+    /* The highest cluster version that the member's program supports, or 0 if the leader has not
+     * heard from the member. */
+    uint16_t supported;
 };
 
 struct leader_view {
     raft_term term;
     raft_index commit, last;
-    uint8_t may_fail; /* any this many more voters */
+    uint8_t may_fail; /* The cluster keeps serving if any `may_fail` more voters fail. */
     uint32_t n;
     struct info_member members[MEMBERS_MAX];
 };
 
+/* A member's answer when the leader asks for the digest (checksum) of its state at a log index. */
 enum digest_status {
-    DIGEST_TOO_OLD = 0, /* that entry was applied too long ago */
+    DIGEST_TOO_OLD = 0, /* The member applied that entry too long ago to remember the digest. */
     DIGEST_KNOWN = 1,
-    DIGEST_DIVERGED = 2, /* the sender already knows that its state differs from the majority's */
+    DIGEST_DIVERGED = 2, /* The member already knows that its state differs from the majority's. */
 };
 
-/* A snapshot of the state, as a stream of rows (row_stream.h). */
 struct snapshot_info {
-    raft_index index; /* the applied index that it holds */
+    raft_index index; /* The index and the term of the last log entry that the snapshot includes. */
     raft_term term;
     uint64_t revision, keys, digest;
-    uint64_t size;     /* bytes of the stream */
-    uint64_t checksum; /* XXH3 of the whole stream, seed 0 */
-    uint64_t space;    /* that its rows take in the sender's store; a receiver needs as much */
+    uint64_t size;     /* The size of the encoded snapshot in bytes. */
+    uint64_t checksum; /* The XXH3 checksum of the whole encoded snapshot, with seed 0. */
+    /* The bytes that the data takes in the sender's state file.  The receiver needs as much free
+     * disk space. */
+    uint64_t space;
 };
 
+/* The reasons for which a member can have the health HEALTH_SLOW. */
 enum degradation { DEGRADED_DISK, DEGRADED_NETWORK, DEGRADED_CLOCK, DEGRADATIONS };
 const char *degradation_name(enum degradation degradation);
 
-enum { PAUSE_STEP_MS = 100 }; /* the unit of a report's pause */
+/* A report encodes its `pause_ms` in one byte, as a multiple of this step. */
+enum { PAUSE_STEP_MS = 100 };
 
-/* A member's recent measurements. */
+/* What a member has recently measured about its disk and its links to the other members. */
 struct measurements {
-    uint32_t log_write_us; /* 0: not known */
-    uint8_t degraded;      /* bits by enum degradation */
-    uint8_t n;             /* peers that answer it */
-    uint16_t blocked;      /* a bit for each of them: it gets only small messages */
+    /* How long a write to the member's log takes, or 0 if that is not known. */
+    uint32_t log_write_us;
+    uint8_t degraded; /* Bit d is set if the member is slow for the reason d of enum degradation. */
+    /* The number of peers that answer the member, and so of the elements in `peer` and
+     * `round_trip_us`. */
+    uint8_t n;
+    /* Bit i is set if the link to peer[i] is blocked: small messages get through, but large ones do
+     * not. */
+    uint16_t blocked;
     raft_id peer[MEMBERS_MAX];
     uint32_t round_trip_us[MEMBERS_MAX];
 };
-uint32_t measured_round_trip_us(const struct measurements *measured,
-                                raft_id peer); /* 0: no answer */
+/* Returns 0 if `peer` does not answer the member that made the measurements. */
+uint32_t measured_round_trip_us(const struct measurements *measured, raft_id peer);
 bool measured_is_blocked(const struct measurements *measured, raft_id peer);
 
-/* What a member says about itself. */
+/* The status that a member regularly sends to the other members. */
 struct member_report {
     enum health health;
     struct space_report space;
-    uint32_t write_ms; /* what its latest log write took, or has taken so far */
-    uint32_t pause_ms; /* for which it may fall silent; up to 255 steps */
+    uint32_t write_ms; /* How long the sender's latest log write took, or has taken so far. */
+    /* For how long the sender may stall while it waits for pages from its disk.  The receiver adds
+     * this time to its timeouts.  The maximum is 255 * PAUSE_STEP_MS. */
+    uint32_t pause_ms;
     struct measurements measured;
-    uint8_t priority;        /* --leader-priority */
-    raft_term pinned_term;   /* an operator has chosen the receiver to lead this term */
-    bool has_lasting_leader; /* the sender has had a leader for longer than an election takes */
-    bool witness; /* the sender is one, with this mark and this checksum of its roster: */
+    uint8_t priority; /* The value of the sender's flag --leader-priority. */
+    /* If not 0, an operator has chosen the receiver as the leader for this term.  The receiver then
+     * does not hand leadership to a member with a higher priority. */
+    raft_term pinned_term;
+    /* True if the sender has had a leader for longer than an election takes. */
+    bool has_lasting_leader;
+    /* True if the sender is a witness, a voter that stores no log.  Only a witness sets `mark` and
+     * `roster_checksum`. */
+    bool witness;
+    /* The last log entry that the witness has acknowledged. */
     struct raft_position mark;
+    /* The checksum of the witness's list of members.  If the leader's list differs, the leader
+     * sends it in the reply. */
     uint64_t roster_checksum;
 };
 
-enum { FORWARD_TRACE_SIZE = 24 }; /* a trace id and a span id */
+/* A traced write is forwarded with its W3C trace id (16 bytes) and the sender's span id (8
+ * bytes). */
+enum { FORWARD_TRACE_SIZE = 24 };
 
+/* One decoded frame.  `type` selects the member of the second union. */
 struct frame {
     enum frame_type type;
     union {
-        uint64_t request; /* except FRAME_RAFT: echoed in the reply */
-        uint64_t proof;   /* FRAME_ACKNOWLEDGED */
+        /* A number that the sender chooses and the reply repeats.  FRAME_RAFT does not use it. */
+        uint64_t request;
+        /* In FRAME_ACKNOWLEDGED, the member's signature of the term and the index. */
+        uint64_t proof;
     };
     union {
-        struct { /* append: records[i] is for entry prev + 1 + i, already checked */
+        struct {
             struct raft_msg msg;
-            struct record *records;     /* decoded, in the caller's array */
-            struct slice *record_bytes; /* the same, undecoded, to be stored as they are */
+            /* For an append, records[i] is the entry with the index msg.append.prev + 1 + i.
+             * frame_decode has verified its checksum.  The array is part of the caller's struct
+             * frame_scratch. */
+            struct record *records;
+            /* The same records in encoded form, which the follower writes to its log unchanged. */
+            struct slice *record_bytes;
         } raft;
         struct {
             uint32_t timeout_ms;
-            raft_term term;       /* in which the sender believes that the receiver leads */
-            struct slice command; /* 1..COMMAND_SIZE_MAX bytes, not decoded yet */
-            struct slice trace;   /* empty, or FORWARD_TRACE_SIZE bytes */
+            raft_term term; /* The term in which the sender believes that the receiver leads. */
+            /* The encoded command, of 1 to COMMAND_SIZE_MAX bytes.  It may be invalid. */
+            struct slice command;
+            /* FORWARD_TRACE_SIZE bytes if the write is traced, otherwise empty. */
+            struct slice trace;
         } forward;
         struct {
-            enum err err; /* OK: `result` holds a command_result.  Local errors, such as disk
-                           * failures, arrive as ERR_INTERNAL */
+            /* If `err` is OK, `result` holds an encoded struct command_result.  An error that is
+             * local to the leader, such as a disk failure, arrives as ERR_INTERNAL. */
+            enum err err;
             enum outcome outcome;
             struct slice result;
         } forward_reply;
         struct {
             uint32_t timeout_ms;
-            raft_term term; /* as in `forward` */
+            raft_term term; /* The term in which the sender believes that the receiver leads. */
             struct member_change change;
         } change;
         struct {
             enum err err;
             enum outcome outcome;
-            struct slice why;           /* not OK: a message, at most CHANGE_WHY_MAX bytes */
-            struct slice configuration; /* OK: encoded, as of after the change; not decoded yet */
+            /* After an error, a message for the operator, of at most CHANGE_WHY_MAX bytes. */
+            struct slice why;
+            /* After a success, the encoded configuration that resulted from the change. */
+            struct slice configuration;
         } change_reply;
         struct {
-            bool lease; /* the sender accepts an answer under the leader's lease */
+            /* True if the leader may answer from its read lease, without a round of heartbeats. */
+            bool lease;
         } read_index;
         struct {
             bool ok;
@@ -724,36 +928,50 @@ struct frame {
         } read_index_reply;
         struct leader_view info_reply;
         struct {
-            raft_index applied;        /* the sender's; it cannot use an older snapshot */
-            uint64_t damaged_checksum; /* of a snapshot that arrived damaged; 0: none */
-            uint64_t max_size;         /* of a snapshot that the sender can store; 0: any */
+            /* The sender's applied index.  An older snapshot would be useless to it. */
+            raft_index applied;
+            /* The checksum of a snapshot that arrived damaged and must not be offered again, or
+             * 0. */
+            uint64_t damaged_checksum;
+            /* The size of the largest snapshot that the sender can store, or 0 for no limit. */
+            uint64_t max_size;
         } snapshot_open;
         struct {
-            uint64_t file;    /* the sender's number for it; 0: retry later, see wait_ms */
-            uint32_t wait_ms; /* file 0: retry after this delay */
+            /* The number by which FRAME_SNAPSHOT_READ names this snapshot, or 0 if no snapshot is
+             * available yet. */
+            uint64_t file;
+            uint32_t wait_ms; /* If `file` is 0, the follower should ask again after this delay. */
             struct snapshot_info info;
-            struct slice terms;         /* the sender's term history, as text; may be empty */
-            struct slice configuration; /* as of info.index, encoded, not decoded yet; may be
-                                         * empty */
+            /* The log indexes at which the sender's terms changed, as text.  The receiver uses them
+             * to find where its own log diverges.  May be empty. */
+            struct slice terms;
+            /* The encoded configuration as of info.index, or empty if the sender does not know
+             * it. */
+            struct slice configuration;
         } snapshot_open_reply;
         struct {
             uint64_t file, offset;
-            uint32_t size; /* 1..SNAPSHOT_CHUNK_MAX */
+            uint32_t size; /* The number of bytes to send, from 1 to SNAPSHOT_CHUNK_MAX. */
         } snapshot_read;
         struct {
             uint64_t file, offset, total;
-            struct slice bytes; /* at most SNAPSHOT_CHUNK_MAX; empty, total 0: the file is gone */
+            /* At most SNAPSHOT_CHUNK_MAX bytes from `offset` on.  If `bytes` is empty and `total`
+             * is 0, the sender no longer has the snapshot. */
+            struct slice bytes;
         } snapshot_chunk;
         struct {
-            raft_term term;          /* in which the sender leads */
-            raft_index index;        /* asked for, not 0 */
-            raft_index agreed_index; /* 0: nothing yet, and `agreed` is 0 */
+            raft_term term;   /* The term in which the sender leads. */
+            raft_index index; /* The log index for which the leader wants the digest.  Never 0. */
+            /* The latest index at which a majority had the same digest, which is `agreed`.  Both
+             * are 0 until the first agreement. */
+            raft_index agreed_index;
             uint64_t agreed;
-            bool undecided; /* no digest for `index` has a majority */
+            /* True if the members' digests at `index` differ, and none of them has a majority. */
+            bool undecided;
         } digest;
         struct {
             enum digest_status status;
-            uint64_t digest; /* 0 unless known */
+            uint64_t digest; /* The digest is 0 unless `status` is DIGEST_KNOWN. */
         } digest_reply;
         struct {
             raft_term term;
@@ -762,76 +980,91 @@ struct frame {
         struct member_report report;
         struct {
             uint64_t wall_ms;
-            struct slice roster; /* for a witness (statemachine_roster), or empty */
+            /* An encoded struct roster (the list of members) if the receiver is a witness whose
+             * list is out of date.  Otherwise empty. */
+            struct slice roster;
         } report_reply;
     };
 };
 
-/* Scratch for decoding one frame; large, so callers keep one. */
+/* The memory into which frame_decode puts the records of an append.  It is large, so callers
+ * allocate it once and reuse it. */
 struct frame_scratch {
     struct record records[RAFT_BATCH_MAX];
     struct slice record_bytes[RAFT_BATCH_MAX];
 };
 
-/* A blob with the one encoded frame; the caller owns it.  For an append, frame.raft.msg.append.n of
- * frame.raft.record_bytes are copied; `records` is ignored. */
+/* Returns the encoded frame in a new blob, which the caller owns.  For an append, the function
+ * copies the encoded records from `raft.record_bytes`, and ignores `raft.records`. */
 struct blob *frame_encode(const struct frame *frame);
 
-/* Bytes that an append frame needs besides the records themselves; each record adds
- * FRAME_RECORD_OVERHEAD and its own size. */
+/* An encoded append takes at most FRAME_OVERHEAD_MAX bytes, plus FRAME_RECORD_OVERHEAD and the
+ * record's own size for each record. */
 enum { FRAME_OVERHEAD_MAX = 128, FRAME_RECORD_OVERHEAD = 4 };
 
-/* Takes the next frame off the front of *rest. ERR_NOT_FOUND at the end, ERR_CORRUPT if the bytes
- * are not a valid frame (length, type, checksum, a record's checksum, decreasing terms).
- * ERR_FOREIGN: it has taken off an intact frame whose type belongs to a later frame version. */
+/* Decodes the first frame of `rest`, and removes it from `rest`.  Returns
+ *
+ *     ERR_NOT_FOUND  if `rest` is empty
+ *     ERR_CORRUPT    if the frame or one of its records is invalid or fails its checksum
+ *     ERR_FOREIGN    if the frame is intact, but its type belongs to a later frame version;
+ *                    the frame is removed from `rest`, so the caller can go on with the next */
 MUST_CHECK enum err frame_decode(struct slice *rest, struct frame_scratch *scratch,
                                  struct frame *out);
 
-/* ---- identity */
-
-/* The 64 bits of an incarnation that the Raft core uses. */
+/* An incarnation is the random id of a data directory.  Returns the 64 bits of it that the Raft
+ * core uses, which are never 0. */
 raft_incarnation raft_incarnation_of(const unsigned char incarnation[INCARNATION_SIZE]);
 
-/* The Raft id that a static bootstrap gives to a raft address: a hash, never 0. */
+/* Returns the Raft id of a founding member: a hash of its raft address, never 0.  So all nodes that
+ * start with the same list of addresses agree on the ids. */
 raft_id id_of_address(const char *raft_addr);
 
-/* The cluster id of a first configuration: a hash of its ids, in any order; never 0. */
+/* Returns the id of a new cluster: a hash of its founding members' ids, never 0.  The order of
+ * `ids` does not matter. */
 uint64_t cluster_id_of(const raft_id *ids, uint32_t n);
 
-/* Where a cluster comes from.  `holdfast recover` and `restore` found a cluster with the origin of
- * the old one, and a later time. */
+/* A lineage says which cluster's data a cluster descends from, and when it took over.  `holdfast
+ * recover` and `holdfast restore` create a cluster with the same `origin` as the old one, and a
+ * later `founded_ms`.  So a node can tell that a newer copy has replaced its cluster. */
 struct lineage {
-    uint64_t origin;     /* the id of the first cluster, which began empty */
-    uint64_t founded_ms; /* wall clock; 0: this is that first cluster */
+    uint64_t origin; /* The id of the original cluster, which began without data. */
+    /* The wall-clock time of the recovery or restore, or 0 for the original cluster. */
+    uint64_t founded_ms;
 };
 enum { LINEAGE_TEXT_MAX = 40 };
 
-/* The lineage of a cluster that is founded now, on data that was last written at `written_ms`. */
+/* Returns the lineage of a cluster that is founded now, from data of the cluster `old` that was
+ * last written at `written_ms`.  The result supersedes `old` even if the clock is behind. */
 struct lineage lineage_next(struct lineage old, uint64_t written_ms, uint64_t now_ms);
 bool lineage_supersedes(struct lineage newer, struct lineage older);
-/* As in files, refusals and JSON: "57d3a6d5f0c0a1b2/1798430400000". */
+/* Formats a lineage as it appears in files and messages: "57d3a6d5f0c0a1b2/1798430400000". */
 void lineage_text(struct lineage lineage, char out[LINEAGE_TEXT_MAX]);
 bool lineage_parse(const char *text, struct lineage *out);
 
-/* A valid node name is 1..NODE_NAME_MAX bytes of UTF-8 without control characters. */
+/* A valid node name has 1 to NODE_NAME_MAX bytes of UTF-8, without control characters. */
 bool node_name_valid(struct slice name);
 
-/* A valid address is host:port, the host a name, an IPv4 address or an IPv6 address in brackets,
- * the port 0..65535; at most ADDRESS_MAX bytes. */
+/* A valid address has the form host:port, and at most ADDRESS_MAX bytes.  The host is a name, an
+ * IPv4 address, or an IPv6 address in brackets.  The port is from 0 to 65535. */
 bool address_valid(struct slice address);
 
-/* Checksum of bytes as used everywhere (XXH3, 64 bits), seeded. */
+/* Returns the 64-bit XXH3 hash of `bytes`.  To cover several slices, pass the checksum of one as
+ * the seed of the next. */
 uint64_t checksum(uint64_t seed, struct slice bytes);
 
-/* What a row of the state adds to its digest; also the checksum that is stored with the row. */
+/* Returns the checksum that is stored with a row of the state.  The checksums of all replicated
+ * rows add up to the `sum` of state_digest. */
 uint64_t row_checksum(unsigned table, struct slice key, struct slice content);
-/* The digest of a state whose rows in the replicated tables add up to `sum`, modulo 2^64. */
+/* Returns the digest by which members compare their data.  `sum` is the sum of row_checksum over
+ * the replicated tables, modulo 2^64.  The other arguments are the store's revision, its compacted
+ * revision and its number of keys. */
 uint64_t state_digest(uint64_t sum, uint64_t revision, uint64_t compacted, uint64_t keys);
 
-/* The same checksum with seed 0 over bytes that come in pieces. */
+/* A checksum_stream computes checksum() with seed 0 over bytes that arrive in pieces. */
 struct checksum_stream;
 struct checksum_stream *checksum_stream_new(void);
 void checksum_stream_add(struct checksum_stream *stream, struct slice bytes);
-uint64_t checksum_stream_end(struct checksum_stream *stream /* takes */);
+/* Returns the checksum, and frees the stream. */
+uint64_t checksum_stream_end(struct checksum_stream *stream);
 
 #endif

@@ -1,4 +1,4 @@
-/* checksum.c - the checksum of records, frames and snapshots: XXH3 with 64 bits. */
+/* checksum.c - computes all checksums and digests, with the 64-bit XXH3 of libxxhash. */
 #include <holdfast/blob.h>
 #include <holdfast/panic.h>
 #include <holdfast/wire.h>
@@ -6,7 +6,9 @@
 #include <xxhash.h>
 
 #ifdef HAVE_XXH_DISPATCH
-#include <xxh_x86dispatch.h> /* the same functions, with the processor's widest vectors */
+/* This header redirects the XXH3 functions to variants that choose the processor's widest vector
+ * instructions at run time. */
+#include <xxh_x86dispatch.h>
 #endif
 
 uint64_t checksum(uint64_t seed, struct slice bytes)

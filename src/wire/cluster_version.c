@@ -1,6 +1,7 @@
-/* cluster_version.c - the highest cluster version that this program supports.
+/* cluster_version.c - returns the highest cluster version that this program supports.
  *
- * It has a file of its own so that tests can link another. */
+ * The function is alone in this file, so that a test can replace it at link time and pose as the
+ * next release. */
 #include <holdfast/cluster_version.h>
 
 uint16_t cluster_version_supported(void)

@@ -1,5 +1,8 @@
-/* configuration.c - the encoded membership: the payload of a RAFT_MEMBERS entry.  What is decoded
- * here goes to the core as it is, so all that the core takes for granted is checked here. */
+/* configuration.c - encodes and decodes the cluster's membership, which is the payload of a
+ * RAFT_MEMBERS entry.
+ *
+ * The Raft core uses a decoded configuration without further checks.  So this file must reject
+ * everything that would break the core's assumptions. */
 #include "cursor.h"
 
 #include <holdfast/blob.h>
@@ -14,7 +17,7 @@
 
 enum {
     HEADER_SIZE = 8,
-    MEMBER_SIZE = 32, /* without the address */
+    MEMBER_SIZE = 32, /* An encoded member takes this many bytes, plus its address. */
     FLAG_JOINT = 1 << 0,
     FLAG_VOTER = 1 << 0,
     FLAG_OLD_VOTER = 1 << 1,
@@ -34,7 +37,7 @@ static bool member_valid(const struct configuration *configuration, uint32_t i)
         return false;
     if (member->leaving && member->voter)
         return false;
-    /* Only a learner may have `stays` or `replaces`. */
+    /* `stays` and `replaces` control a learner's promotion, so only a learner may have them. */
     if (!learner && (configuration->stays[i] || configuration->replaces[i] != 0))
         return false;
     if (configuration->replaces[i] == member->id)
@@ -154,7 +157,8 @@ int configuration_slot(const struct configuration *configuration, raft_id id)
     return -1;
 }
 
-/* ---- rosters: an index, then the configuration and each announcement, each after its length */
+/* ---- The roster, which is the list of members that a witness gets.  It is encoded as a log index,
+ * the configuration and the announcements, each of the latter after its length. */
 
 enum { PART_LENGTH_SIZE = 4 };
 

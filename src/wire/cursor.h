@@ -1,8 +1,10 @@
-/* cursor.h - little-endian numbers and bytes, read and written with a bound.
+/* cursor.h - reads and writes little-endian numbers and bytes in a buffer, with bounds checks.
  *
- * A reader is sticky: after the first read past the end every read returns 0 and `bad` stays set,
- * so a decoder reads all its fields and checks once.  A writer asserts its bound, since sizes are
- * computed before. */
+ * A reader's error is sticky: after the first read past the end, `bad` stays set and every read
+ * returns 0.  So a decoder can read all its fields, and check for an error once.
+ *
+ * A writer asserts that it stays within its buffer, because encoders compute the size
+ * beforehand. */
 #ifndef HOLDFAST_WIRE_CURSOR_H
 #define HOLDFAST_WIRE_CURSOR_H
 
@@ -24,7 +26,8 @@ static inline struct reader reader_of(struct slice bytes)
     return (struct reader){ bytes.data, bytes.size, false };
 }
 
-/* The next `size` bytes, borrowed; NULL, and bad, if there are fewer. */
+/* Returns a pointer to the next `size` bytes in the reader's buffer.  If fewer bytes are left, sets
+ * `bad` and returns NULL. */
 static inline const unsigned char *read_bytes(struct reader *reader, size_t size)
 {
     if (reader->bad || reader->left < size) {
@@ -44,7 +47,7 @@ static inline struct slice read_slice(struct reader *reader, size_t size)
     return slice_of(bytes, bytes != NULL ? size : 0);
 }
 
-/* The low `size` bytes of a number, the least significant first. */
+/* Reads a little-endian number of `size` bytes, at most 8. */
 static inline uint64_t read_number(struct reader *reader, size_t size)
 {
     const unsigned char *bytes = read_bytes(reader, size);
@@ -71,14 +74,15 @@ static inline uint64_t read_u64(struct reader *reader)
     return read_number(reader, 8);
 }
 
-/* Reserved bytes, at most 8.  A nonzero byte means an unknown format. */
+/* Skips `size` reserved bytes, at most 8.  Sets `bad` if one of them is not zero, because the input
+ * then has a format that this program does not know. */
 static inline void read_zeros(struct reader *reader, size_t size)
 {
     if (read_number(reader, size) != 0)
         reader->bad = true;
 }
 
-/* True if all was there and nothing is left over. */
+/* Returns true if all reads have succeeded and have consumed the whole input. */
 static inline bool reader_ended(const struct reader *reader)
 {
     return !reader->bad && reader->left == 0;

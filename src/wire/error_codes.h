@@ -1,4 +1,5 @@
-/* error_codes.h - error codes as numbers that stay the same when enum err grows. */
+/* error_codes.h - converts between enum err and the error numbers in frames and stored results.
+ * The values of enum err may change between releases, but these numbers do not. */
 #ifndef WIRE_ERROR_CODES_H
 #define WIRE_ERROR_CODES_H
 
@@ -6,10 +7,11 @@
 
 #include <stdint.h>
 
-/* Local errors, such as disk failures, are sent to peers as ERR_INTERNAL. */
+/* Errors that concern only this node, such as disk failures, have no number of their own.  They get
+ * the number of ERR_INTERNAL. */
 uint8_t code_of_err(enum err err);
 
-/* False if no error has this number. */
+/* Returns false if no error has the number `code`. */
 bool code_to_err(uint8_t code, enum err *out);
 
 #endif

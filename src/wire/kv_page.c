@@ -1,5 +1,7 @@
-/* kv_page.c - items and changes to bytes and back.  A change is an item, with version 0 if it is a
- * delete, and optionally a second item for the version that it replaced. */
+/* kv_page.c - encodes and decodes items (keys with their values) and changes of keys.
+ *
+ * A change is encoded as an item, with version 0 if it is a delete.  A flag says whether a second
+ * item follows, for the version of the key that the change replaced. */
 #include "cursor.h"
 
 #include <holdfast/blob.h>

@@ -1,8 +1,8 @@
-/* log_record.c - log records: a fixed header, then the payload.
+/* log_record.c - encodes and decodes log records: a header of fixed size, then the payload.
  *
- * The checksum is taken in two steps, header and then payload, each seeded with what came before,
- * since the checksum itself lies between them.  The index is the first seed: a record found under
- * another index than its own does not match. */
+ * The checksum is stored between the header's other fields and the payload.  So it is computed in
+ * two steps, and the checksum of those fields is the seed for the payload.  The entry's index is
+ * the first seed, so a record that is read under the wrong index fails the check. */
 #include "cursor.h"
 
 #include <holdfast/blob.h>

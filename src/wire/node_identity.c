@@ -1,7 +1,8 @@
-/* node_identity.c - derives ids from addresses, orders clusters, and validates names and addresses.
+/* node_identity.c - derives the ids of members and clusters, decides which of two copies of a
+ * cluster is newer, and validates names and addresses.
  *
- * The rules for text are part of the replicated state's behaviour (a command that breaks them is
- * refused when applied), so they use no table that differs between library versions. */
+ * A command with an invalid name or address does not decode, so all nodes must agree on what is
+ * valid.  The checks therefore use no Unicode tables, which differ between library versions. */
 #include "cursor.h"
 
 #include <holdfast/blob.h>
@@ -25,7 +26,8 @@ raft_id id_of_address(const char *raft_addr)
 
 raft_incarnation raft_incarnation_of(const unsigned char incarnation[INCARNATION_SIZE])
 {
-    raft_incarnation id = little_endian_get(incarnation, 8); /* half of it is random enough */
+    /* All 16 bytes are random, so the first 8 are unique enough. */
+    raft_incarnation id = little_endian_get(incarnation, 8);
     return id != 0 ? id : 1;
 }
 
@@ -33,7 +35,9 @@ uint64_t cluster_id_of(const raft_id *ids, uint32_t n)
 {
     ASSERT(n > 0 && n <= MEMBERS_MAX);
     raft_id sorted[MEMBERS_MAX];
-    for (uint32_t i = 0; i < n; i++) { /* insertion sort: n is small */
+    /* Sort the ids, so that their order does not affect the hash.  There are few, so insertion sort
+     * is enough. */
+    for (uint32_t i = 0; i < n; i++) {
         uint32_t at = i;
         for (; at > 0 && sorted[at - 1] > ids[i]; at--)
             sorted[at] = sorted[at - 1];
@@ -81,7 +85,8 @@ bool node_name_valid(struct slice name)
     for (size_t i = 0; i < name.size; i++) {
         if (bytes[i] < ' ' || bytes[i] == 0x7f)
             return false;
-        /* U+0080 to U+009F are control characters too; valid UTF-8 has a byte after 0xc2 */
+        /* The control characters U+0080 to U+009F are encoded as 0xc2 0x80 to 0xc2 0x9f.  Reading
+         * bytes[i + 1] is safe, because in valid UTF-8 a byte always follows 0xc2. */
         if (bytes[i] == 0xc2 && bytes[i + 1] < 0xa0)
             return false;
     }
@@ -94,7 +99,7 @@ static bool is_host_char(unsigned char c)
            c == '-' || c == '_';
 }
 
-/* A literal IPv6 address is in brackets, and may have a zone after '%'. */
+/* Only an IPv6 address, which is in brackets, may contain ':', and '%' before its zone. */
 static bool host_valid(const unsigned char *host, size_t size)
 {
     bool bracketed = size > 2 && host[0] == '[' && host[size - 1] == ']';

@@ -1,9 +1,10 @@
-/* row_stream.c - encodes and decodes the stream of rows.  Both directions hold at most one block.
+/* row_stream.c - encodes and decodes snapshots and backups.  The encoder and the decoder each
+ * buffer at most one block.  The layout, with sizes in bytes:
  *
- *     header    "HOLDFAST", version (8), space (8), checksum (8)
+ *     header    "HOLDFAST", version (8), disk space needed (8), checksum (8)
  *     block     size of the body (4), table (4), body: rows, checksum (8)
  *     row       size of the key (2), size of the value (4), key, value
- *     trailer   a block of table 255, with the body: rows (8), digest (8), zeros */
+ *     trailer   a block of table 255, with the body: number of rows (8), digest (8), zeros */
 #include <holdfast/row_stream.h>
 
 #include <holdfast/formats.h>
@@ -22,7 +23,7 @@ enum {
     CHECKSUM_SIZE = 8,
     TOTALS_SIZE = 16,
     TRAILER = 255,
-    BLOCK_BYTES = 64 * 1024, /* a block ends with the row that reaches this */
+    BLOCK_BYTES = 64 * 1024, /* The encoder ends a block with the row that takes it to this size. */
     BODY_MAX = 64 * 1024 * 1024,
 };
 
@@ -88,7 +89,7 @@ static size_t trailer_padding(const struct row_stream *stream)
     return howmany(end, ROW_STREAM_ALIGNMENT) * ROW_STREAM_ALIGNMENT - end;
 }
 
-/* ---- encoding */
+/* ---- Encoding a stream */
 
 static void put_number(struct row_stream *stream, uint64_t number, size_t size)
 {
@@ -170,7 +171,7 @@ enum err row_encoder_end(struct row_encoder *encoder, uint64_t digest)
     return row_encoder_end_block(encoder);
 }
 
-/* ---- decoding */
+/* ---- Decoding a stream */
 
 static enum err refuse(struct row_decoder *decoder, const char *why)
 {
@@ -245,7 +246,9 @@ static enum err decode_piece(struct row_decoder *decoder, struct slice piece)
     return err;
 }
 
-/* The size of the piece that begins with `start`; a lower bound while `start` is too short. */
+/* Returns the size of the header or block whose first bytes are `start`.  If `start` is too short
+ * to hold a block's size field, returns the size of an empty block, so that the caller collects
+ * more bytes and asks again. */
 static uint64_t piece_size(const struct row_stream *stream, struct slice start)
 {
     if (stream->offset == 0)
@@ -254,7 +257,8 @@ static uint64_t piece_size(const struct row_stream *stream, struct slice start)
     return BLOCK_HEADER_SIZE + body_size + CHECKSUM_SIZE;
 }
 
-/* Before any checksum, so that a file of another kind is named as such. */
+/* Compares the first bytes of the stream with ROW_STREAM_MAGIC.  This comes before any checksum, so
+ * that the error for an unrelated file says that it is not a backup. */
 static enum err check_magic(struct row_decoder *decoder, struct slice bytes)
 {
     uint64_t at = decoder->stream.offset + decoder->stream.size;
@@ -279,6 +283,7 @@ enum err row_decoder_feed(struct row_decoder *decoder, struct slice bytes)
             return refuse(decoder, "more bytes follow the trailer");
         if (size > BLOCK_HEADER_SIZE + BODY_MAX + CHECKSUM_SIZE)
             return refuse(decoder, "the block there is too large");
+        /* A complete block is decoded in place.  An incomplete one is collected in the buffer. */
         if (buffered.size == 0 && size <= bytes.size) {
             err = decode_piece(decoder, take_bytes(&bytes, size));
             continue;

@@ -1,7 +1,8 @@
-/* command.c - encodes and decodes commands, the form that a client's write has in the log.
+/* command.c - decodes any command by dispatching on its type, and encodes the simple commands.  The
+ * other files of this folder each handle one family of commands.
  *
- * A node stores no entry that it cannot decode, so the rules here are part of the replicated
- * behaviour: changing one needs a new cluster version. */
+ * A node stores no log entry that it cannot decode.  So all nodes must agree on which commands are
+ * valid, and a change of these rules needs a new cluster version. */
 #include "command.h"
 #include "../cursor.h"
 
@@ -14,7 +15,7 @@
 
 enum { ANNOUNCE_HEADER_SIZE = 16, NUMBERS_HEADER_SIZE = 8 };
 
-/* ---- commands that consist of a type, seven zeros and up to two numbers */
+/* ---- Simple commands: a type byte, seven zero bytes, and up to two 64-bit numbers */
 
 static struct blob *encode_numbers(enum command_type type, const uint64_t *numbers, size_t n)
 {
@@ -69,7 +70,7 @@ static enum err decode_numbers(struct reader *reader, enum command_type type, st
     return reader_ended(reader) && is_in_range ? OK : ERR_CORRUPT;
 }
 
-/* ---- announcements */
+/* ---- COMMAND_ANNOUNCE: a member's id, name and addresses */
 
 static bool member_valid(const struct member_info *member)
 {
@@ -114,7 +115,7 @@ static enum err decode_announce(struct reader *reader, struct command *out)
     return OK;
 }
 
-/* ---- any command */
+/* ---- Decoding a command of any type */
 
 static enum err decode_body(struct slice body, struct kv_op *ops, struct command *out)
 {
@@ -162,6 +163,7 @@ enum err command_decode(struct slice bytes, struct kv_op *ops, struct command *o
         return ERR_CORRUPT;
     if (decode_body(body, ops, out) != OK || !header_fits_type(&header, out->type))
         return ERR_CORRUPT;
+    /* `out->type` is not enough here, because a COMMAND_NEXT decodes as a COMMAND_PROGRAM. */
     enum command_type encoded_type = *(const unsigned char *)body.data;
     out->version = version_of_command(encoded_type, out);
     if (out->version > cluster_version_supported())

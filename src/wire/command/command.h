@@ -1,4 +1,6 @@
-/* command.h - private to src/wire: the parts of the command codec. */
+/* command.h - what the files that encode and decode commands need from each other.  command_decode
+ * splits off the header, calls the decoder for the body's type, and then looks up the cluster
+ * version that the command needs. */
 #ifndef WIRE_COMMAND_COMMAND_H
 #define WIRE_COMMAND_COMMAND_H
 
@@ -7,22 +9,25 @@
 #include <holdfast/limits.h>
 #include <holdfast/wire.h>
 
-/* ---- command_header.c: the optional header of a command */
+/* ---- The optional header of a command (command_header.c) */
 
-struct command_header { /* all zero for a command without one */
+struct command_header {
     bool has_identity;
     uint64_t token;
     uint32_t generation;
     struct idempotency idempotency;
 };
 
-/* Returns the body, not decoded.  Without a valid header, that is the whole command. */
+/* Decodes the header of `command` into `header`, and returns the encoded body that follows.  If the
+ * command has no valid header, zeroes `header` and returns the whole command. */
 struct slice command_split(struct slice command, struct command_header *header);
 
-/* ---- command_program.c: the decoder of programs */
+/* ---- Lists of operations on keys (command_program.c) */
 
+/* Each bit stands for one field of struct kv_op.  A set of these bits says which fields an
+ * operation uses, or which fields a type of operation or a cluster version allows. */
 enum field {
-    /* In the encoded mask: */
+    /* These eight bits are encoded as a mask.  An operation stores only the fields in its mask. */
     FIELD_NUMBER = 1 << 0,
     FIELD_REVISION = 1 << 1,
     FIELD_LEASE = 1 << 2,
@@ -31,15 +36,17 @@ enum field {
     FIELD_END = 1 << 5,
     FIELD_SKIP = 1 << 6,
     FIELD_OPTIONS = 1 << 7,
-    /* In the 16 bits of options, above the aspect and the relation: */
+    /* These bits are encoded in the operation's 16-bit options field, whose low byte holds a
+     * guard's aspect and relation. */
     FIELD_KEEP_VALUE = 1 << 8,
     FIELD_KEEP_LEASE = 1 << 9,
     FIELD_DEFERRABLE = 1 << 10,
     FIELD_HOLDS_IF_EMPTY = 1 << 11,
     FIELD_DRY_RUN = 1 << 12,
-    FIELD_MIN = 1 << 13, /* these two numbers follow the options */
+    FIELD_MIN = 1 << 13, /* The bounds `min` and `max` are stored after the options field. */
     FIELD_MAX = 1 << 14,
-    /* Always encoded: */
+    /* These bits are not encoded themselves.  They are used only to check which fields an operation
+     * may have. */
     FIELD_KEY = 1 << 16,
     FIELD_VALUE = 1 << 17,
     FIELD_SCOPE = 1 << 18,
@@ -50,16 +57,19 @@ enum field {
     FIELDS_IN_OPTIONS = 0x7f00,
 };
 
-unsigned command_op_fields(const struct kv_op *op); /* those that are not zero */
+/* Returns the bits of enum field for all fields of `op` that are not zero or empty. */
+unsigned command_op_fields(const struct kv_op *op);
 enum err command_decode_program(struct slice body, struct kv_op *ops, struct command *out);
-bool command_is_readonly_program(struct slice body); /* as its first bytes say */
+/* Returns true if `body` is a COMMAND_PROGRAM whose second byte says that no operation writes.
+ * Does not decode the operations. */
+bool command_is_readonly_program(struct slice body);
 
-/* ---- command_auth.c: the decoder of commands about roles and tokens */
+/* ---- Commands about roles and tokens (command_auth.c) */
 
-/* ERR_CORRUPT for any other command. */
+/* Returns ERR_CORRUPT if the command is invalid, or is not about a role or a token. */
 enum err command_decode_auth(struct slice bytes, struct command *out);
 
-/* ---- command_lease.c: the decoder of commands about leases */
+/* ---- Commands about leases (command_lease.c) */
 
 static inline bool lease_ttl_valid(uint64_t ttl_ms)
 {
@@ -69,10 +79,10 @@ static inline bool lease_ttl_valid(uint64_t ttl_ms)
 enum err command_decode_lease(struct slice bytes, struct command *out);
 MUST_CHECK enum err command_decode_lease_time(struct slice bytes, struct command *out);
 
-/* ---- version_table.c: the cluster version that a command needs */
+/* ---- The cluster version that a command needs (version_table.c) */
 
-/* The lowest version that has every part of the command; UINT16_MAX if none has.  `type` is the
- * first byte of its body. */
+/* Returns the lowest cluster version that has every feature that the command uses, or UINT16_MAX if
+ * no version has them all.  `type` is the first byte of the encoded body. */
 uint16_t version_of_command(enum command_type type, const struct command *command);
 
 #endif

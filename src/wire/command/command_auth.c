@@ -1,5 +1,7 @@
-/* command_auth.c - commands about roles and tokens.  The state keeps the two that set one as they
- * stood in the log, so their layout is also that of its rows. */
+/* command_auth.c - encodes and decodes the commands about roles and tokens.
+ *
+ * The state machine stores a COMMAND_SET_ROLE or COMMAND_SET_TOKEN unchanged as the row of that
+ * role or token.  So a change of these two encodings also changes the format of the state file. */
 #include "../cursor.h"
 #include "command.h"
 
@@ -28,7 +30,7 @@ static void read_into(struct reader *reader, unsigned char *out, size_t size)
         memcpy(out, bytes.data, size);
 }
 
-/* ---- roles */
+/* ---- COMMAND_SET_ROLE */
 
 static size_t permission_size(const struct auth_permission *permission)
 {
@@ -93,10 +95,11 @@ bool role_decode(struct slice bytes, struct auth_role *out)
     return reader_ended(&reader) && auth_role_valid(out);
 }
 
-/* ---- tokens */
+/* ---- COMMAND_SET_TOKEN */
 
 struct blob *command_encode_token(const struct auth_token *token)
 {
+    /* Only a user with a password has a nonzero generation, and only a password has a salt. */
     struct slice salt = slice_of(token->salt, token->generation != 0 ? sizeof token->salt : 0);
     size_t size = TOKEN_HEADER_SIZE + token->name.size + salt.size;
     if (!auth_token_valid(token))
@@ -148,7 +151,7 @@ bool token_decode(struct slice bytes, struct auth_token *out)
     return reader_ended(&reader) && auth_token_valid(out);
 }
 
-/* ---- edits */
+/* ---- COMMAND_EDIT_AUTH */
 
 struct blob *command_encode_edit(const struct auth_edit *edit)
 {
@@ -198,7 +201,7 @@ bool edit_decode(struct slice bytes, struct auth_edit *out)
     return type == COMMAND_EDIT_AUTH && reader_ended(&reader) && auth_edit_valid(out);
 }
 
-/* ---- the others */
+/* ---- Deleting roles and tokens, and the decoder for all commands of this file */
 
 static struct blob *encode_delete(enum command_type type, struct slice name)
 {

@@ -1,6 +1,8 @@
-/* command_header.c - the header of a command: the requester's identity and an idempotency key.
+/* command_header.c - encodes and decodes the optional header of a command.
  *
- * The API sets the key and the node the identity, each without knowing about the other part. */
+ * The header has two independent parts.  The API handler adds the idempotency key, and the node
+ * later adds the requester's identity.  So each encoder decodes the existing header, sets its own
+ * part, and writes a new copy of the command. */
 #include "../cursor.h"
 #include "command.h"
 
@@ -11,7 +13,8 @@
 enum {
     START_SIZE = 2,
     IDENTITY_SIZE = 12,
-    IDEMPOTENCY_SIZE = 15, /* without the keys */
+    /* The idempotency part has this size, plus the bytes of `key` and `done`. */
+    IDEMPOTENCY_SIZE = 15,
     PART_IDENTITY = 1 << 0,
     PART_IDEMPOTENCY = 1 << 1,
 };

@@ -1,4 +1,5 @@
-/* command_idempotency.c - idempotency keys, and the rows that store their results. */
+/* command_idempotency.c - validates idempotency keys, and encodes the rows in which the state
+ * stores the results of writes for retries. */
 #include "../cursor.h"
 
 #include <holdfast/blob.h>
@@ -39,7 +40,7 @@ bool idempotency_done_valid(struct slice done)
     return true;
 }
 
-/* ---- rows */
+/* ---- The rows of the state's idempotency table */
 
 struct slice idempotency_row_key(uint64_t owner, struct slice key,
                                  unsigned char out[IDEMPOTENCY_ROW_KEY_MAX])

@@ -1,4 +1,5 @@
-/* command_import.c - the steps of an import, and the digest by which both sides are compared. */
+/* command_import.c - encodes and validates the steps of an import from etcd.  Also computes the
+ * hash by which the importer compares the imported keys with etcd's. */
 #include "../cursor.h"
 #include "command.h"
 
@@ -9,7 +10,7 @@
 
 enum { HEADER_SIZE = 32, LEASE_SIZE = 16 };
 
-/* ---- leases */
+/* ---- The items of IMPORT_SET_LEASES */
 
 void import_add_lease(struct kv_page *leases, const struct lease_info *lease)
 {
@@ -38,12 +39,13 @@ static bool leases_valid(struct slice leases)
     return leases.size == 0;
 }
 
-/* ---- changes */
+/* ---- The items of IMPORT_LOAD and IMPORT_APPEND */
 
 static bool change_valid(const struct kv_item *change)
 {
     if (change->value.size != change->value_size || change->revision > IMPORT_REVISION_MAX)
         return false;
+    /* Version 0 marks a delete, which has only a key and a revision. */
     if (change->version == 0)
         return change->create_revision == 0 && change->lease == 0 && change->value.size == 0;
     return change->version <= IMPORT_REVISION_MAX && change->create_revision > 0 &&
@@ -56,6 +58,8 @@ static bool changes_valid(const struct import_step *step)
     struct kv_item change;
     uint64_t last = step->revision;
     for (int n = 0; n < IMPORT_ITEMS_MAX && kv_items_next(&changes, &change); n++) {
+        /* IMPORT_APPEND must continue the history without a gap.  Each change starts the next
+         * revision, or belongs to the same revision as the previous change. */
         bool is_in_order = change.revision == last + 1 || (n > 0 && change.revision == last);
         bool revision_valid =
             step->action == IMPORT_LOAD ? change.revision <= step->revision : is_in_order;
@@ -77,7 +81,7 @@ uint64_t import_digest(const struct kv_item *item, uint64_t value_checksum)
     return checksum(checksum(value_checksum, item->key), slice_of(bytes, sizeof bytes));
 }
 
-/* ---- steps */
+/* ---- Encoding and decoding a whole step */
 
 static bool step_valid(const struct import_step *step)
 {

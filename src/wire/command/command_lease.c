@@ -1,4 +1,13 @@
-/* command_lease.c - commands about leases: all begin alike, and two append their details. */
+/* command_lease.c - encodes and decodes the commands about leases.
+ *
+ * Each consists of a type byte, a flag byte, six zero bytes and some 64-bit numbers:
+ *
+ *     type                 flag       numbers
+ *     COMMAND_SET_LEASE    single     id, ttl_ms, owner, granted
+ *     COMMAND_END_LEASE    if_unused  id, granted (0 matches any grant)
+ *     COMMAND_KEEP_LEASE   readonly   id
+ *     COMMAND_RENEW_LEASE  0          id
+ *     COMMAND_LEASE_TIME   0          elapsed_ms, granted_up_to */
 #include "../cursor.h"
 #include "command.h"
 
@@ -10,6 +19,8 @@
 
 enum { HEADER_SIZE = 8, ANY_GRANT = 0 };
 
+/* Returns NULL if the first number is 0, which is valid neither as a lease id nor as an elapsed
+ * time. */
 static struct blob *encode(enum command_type type, bool flag, const uint64_t *numbers, size_t n)
 {
     if (numbers[0] == 0)

@@ -1,10 +1,10 @@
-/* command_program.c - programs: the one encoding of operations on keys.
+/* command_program.c - encodes, decodes and validates programs.  A program is a transaction in the
+ * form of a flat list of operations, some of which skip those that follow.  A flat list can express
+ * nested transactions of any shape, and neither decoding nor applying it needs recursion.
  *
- * A program is a flat list of operations, some of which skip those that follow.  That expresses
- * nested transactions of any shape, and neither decoding nor applying needs recursion.
- *
- * An operation has a mask of the fields that are not zero, and only those are written.  So a
- * program has exactly one encoding, and one comparison of masks rejects all unused fields. */
+ * An encoded operation has a mask of its nonzero fields, and stores only those fields.  So each
+ * program has exactly one encoding.  One comparison of masks also rejects every field that the type
+ * of operation does not use. */
 #include "../cursor.h"
 #include "command.h"
 
@@ -18,8 +18,8 @@
 
 enum { HEADER_SIZE = 4, OP_HEADER_SIZE = 8 };
 
-/* An operation begins with a byte that holds its type, scope and condition.  Its 16 bits of options
- * hold the aspect, the relation, and the bits of FIELDS_IN_OPTIONS. */
+/* An operation begins with a byte that holds its type, scope and condition.  Its 16-bit options
+ * field holds the aspect, the relation, and the bits of FIELDS_IN_OPTIONS. */
 enum {
     TYPE_MASK = 0x0f,
     SCOPE_SHIFT = 4,
@@ -47,9 +47,10 @@ unsigned command_op_fields(const struct kv_op *op)
            flag_if(op->condition != CONDITION_NONE, FIELD_CONDITION);
 }
 
-/* ---- validity */
+/* ---- Checking that an operation is valid */
 
-/* The fields that its type and scope use. */
+/* Returns the bits of enum field that `op` may use, given its type, its scope and its other
+ * fields. */
 static unsigned fields_allowed(const struct kv_op *op)
 {
     bool is_one_key = op->scope == SCOPE_KEY;
@@ -111,7 +112,8 @@ static bool queue_op_valid(const struct kv_op *op)
            (op->to.size <= KEY_SIZE_MAX && op->lease != 0 && !kv_op_overlaps_claims(op));
 }
 
-/* `left` of the program's `n` operations follow it. */
+/* `fields` is command_op_fields(op).  The list has `n` operations, and `n_following` of them come
+ * after `op`. */
 static bool op_valid(const struct kv_op *op, unsigned fields, uint32_t n_following, uint32_t n)
 {
     bool is_one_key = op->scope == SCOPE_KEY;
@@ -133,13 +135,16 @@ static bool op_valid(const struct kv_op *op, unsigned fields, uint32_t n_followi
         return false;
     if (is_one_key && op->type != KV_SKIP && op->key.size == 0)
         return false;
-    /* The end is one byte longer than a key if the range ends just after that key. */
+    /* A range that ends just after a key has that key plus a zero byte as its `end`.  So `end` may
+     * be one byte longer than the longest key. */
     return op->skip <= n_following && op->key.size <= KEY_SIZE_MAX &&
            op->end.size <= KEY_SIZE_MAX + 1 && op->value.size <= VALUE_SIZE_MAX;
 }
 
-/* ---- operations */
+/* ---- Encoding and decoding one operation */
 
+/* Returns how many bytes `field` takes in the encoding: `size` if the operation has the field, and
+ * otherwise 0. */
 static size_t width(unsigned fields, unsigned field, size_t size)
 {
     return fields & field ? size : 0;
@@ -187,7 +192,8 @@ static void write_op(struct writer *writer, const struct kv_op *op)
     write_slice(writer, op->value);
 }
 
-/* False unless it is valid; `left` and `n` as for op_valid. */
+/* Reads one operation, and returns false if it is invalid.  The list has `n` operations, and
+ * `n_following` of them come after this one. */
 static bool read_op(struct reader *reader, struct kv_op *op, uint32_t n_following, uint32_t n)
 {
     unsigned first = read_u8(reader);
@@ -225,7 +231,7 @@ static bool read_op(struct reader *reader, struct kv_op *op, uint32_t n_followin
     return !reader->bad && is_canonical && op_valid(op, fields, n_following, n);
 }
 
-/* ---- programs */
+/* ---- Encoding and decoding a list of operations */
 
 struct blob *command_encode_program(const struct kv_op *ops, uint32_t n)
 {

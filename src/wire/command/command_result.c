@@ -1,7 +1,9 @@
-/* command_result.c - encodes the result of a command, for the node that forwarded it and for
- * retries with an idempotency key.
+/* command_result.c - encodes and decodes the result of a command.  The leader sends these bytes to
+ * the follower that forwarded the command, and the state stores them for retries with an
+ * idempotency key.
  *
- * Only what a result's type has is written; the rest decodes to zero. */
+ * Each operation's result is encoded with only the fields that its type uses.  The other fields
+ * decode as zero. */
 #include "../cursor.h"
 #include "../error_codes.h"
 
@@ -22,9 +24,9 @@ enum {
     FLAG_EXACT = 1 << 5,
 };
 
-/* ---- the result of one operation */
+/* ---- The result of one operation */
 
-/* The flags that a type of result may have. */
+/* The flags that each type of result may have.  The decoder rejects any other flag. */
 static const uint8_t flags_of[KV_TOUCH + 1] = {
     [KV_SET] = FLAG_CREATED | FLAG_COPIED,
     [KV_ADD] = FLAG_CREATED,
@@ -180,9 +182,10 @@ static bool read_op_result(struct reader *reader, struct kv_result *out)
     return !reader->bad && (!has_items(out) || items_valid(out->value));
 }
 
-/* ---- the keys that a revert lists
+/* ---- The keys that a revert lists in its result
  *
- * Each key is encoded as an item without a value.  The action takes the place of the version. */
+ * Each key is encoded as a struct kv_item without a value.  The revert's action is stored in the
+ * item's `version`. */
 
 void revert_add_key(struct kv_page *keys, struct slice key, enum revert_action action)
 {
@@ -199,7 +202,7 @@ bool revert_next_key(struct slice *keys, struct slice *key, enum revert_action *
     return true;
 }
 
-/* ---- the result of a command */
+/* ---- The result of a whole command */
 
 static bool result_err_valid(enum err err)
 {
@@ -238,7 +241,7 @@ struct blob *result_encode(const struct command_result *result)
     return blob;
 }
 
-/* Reads what follows the header of a command that succeeded. */
+/* Reads the results of the `n` operations, which follow the header if the command succeeded. */
 static bool read_op_results(struct reader *reader, uint32_t n, struct kv_result *results)
 {
     size_t value_bytes = 0;

@@ -1,6 +1,8 @@
-/* version_table.c - the one table of what each cluster version introduced (cluster_version.h).
+/* version_table.c - lists the commands, operations and rules that each cluster version introduced,
+ * and computes the version that a command needs.  cluster_version.h explains how to add a feature.
  *
- * The row of a released version never changes. */
+ * Never change the row of a released version: nodes of that release would then disagree with this
+ * program about which log entries are valid. */
 #include "command.h"
 
 #include <holdfast/arithmetic.h>
@@ -11,15 +13,18 @@
 #define BIT(number) (UINT64_C(1) << (number))
 
 enum {
-    OP_TYPES = 16,      /* an operation's type has four bits */
-    OPERATION = 1 << 30 /* not a field: the type of operation itself */
+    OP_TYPES = 16, /* The encoding has four bits for the type of an operation. */
+    /* This bit is combined with those of enum field.  It stands for the type of operation itself,
+     * in the version that introduces that type. */
+    OPERATION = 1 << 30
 };
 
-/* What a version adds to those before it. */
+/* What one cluster version adds to the versions before it. */
 struct version {
-    uint64_t commands;         /* bits of enum command_type */
-    unsigned fields[OP_TYPES]; /* by enum kv_op_type: OPERATION, and enum field */
-    uint64_t aspects;          /* bits of enum kv_aspect */
+    uint64_t commands; /* BIT(type) is set for each new enum command_type. */
+    /* For each enum kv_op_type, the new bits of enum field, and OPERATION if the type is new. */
+    unsigned fields[OP_TYPES];
+    uint64_t aspects; /* BIT(aspect) is set for each new enum kv_aspect that guards can compare. */
     struct version_rules rules;
 };
 
@@ -66,6 +71,8 @@ const struct version_rules *version_rules(uint16_t version)
     return &versions[min_u64(version, CLUSTER_VERSION_NEWEST)].rules;
 }
 
+/* Returns the lowest cluster version that has the operation's type, fields and aspect, or
+ * UINT16_MAX if no version has them all. */
 static unsigned version_of_op(const struct kv_op *op)
 {
     unsigned fields = OPERATION | (command_op_fields(op) & ~(unsigned)FIELD_OPTIONS);

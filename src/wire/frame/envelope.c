@@ -1,4 +1,5 @@
-/* envelope.c - the first bytes of every body between nodes: sender and receiver. */
+/* envelope.c - encodes and validates the envelope: the first bytes of each HTTP body between nodes,
+ * which name the sender and the receiver. */
 #include "../cursor.h"
 #include "frame.h"
 
@@ -29,8 +30,11 @@ void envelope_encode(const struct envelope *envelope, unsigned char out[ENVELOPE
     write_u64(&writer, checksum(0, slice_of(out, CHECKED_SIZE)));
 }
 
-/* The message that says what is wrong, or NULL.  Magic and versions come first and stay where they
- * are in every version, to distinguish other protocols and versions from corruption. */
+/* Decodes the envelope into `out`.  Returns NULL if it is valid, or else a message that says what
+ * is wrong.
+ *
+ * The magic and the frame versions are checked before the checksum, and have the same offsets in
+ * every release.  So another protocol or another release is not reported as corruption. */
 static const char *envelope_error(struct slice bytes, struct envelope *out)
 {
     if (bytes.size < ENVELOPE_SIZE)

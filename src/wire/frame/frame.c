@@ -1,6 +1,9 @@
-/* frame.c - frames: a header with length, type and checksum, then a body by type.
+/* frame.c - encodes and decodes the frames that nodes send to each other.
  *
- * The body of a Raft message is in frame_raft.c. */
+ * A frame has a header with its checksum, size, type and request number, and then a body that
+ * depends on the type.  Each type has a size, a write function and a read function, which must
+ * agree with the layouts in docs/internals/PROTOCOL.md.  The bodies of Raft messages are in
+ * frame_raft.c. */
 #include "frame.h"
 #include "../cursor.h"
 #include "../error_codes.h"
@@ -35,7 +38,7 @@ enum {
     REPORT_REPLY_HEADER_SIZE = 8,
 };
 
-/* ---- a membership change that is forwarded to the leader, and its reply */
+/* ---- A membership change that is forwarded to the leader, and its reply */
 
 enum { FLAG_STAY = 1 << 0, FLAG_FORCE = 1 << 1, FLAG_WITNESS = 1 << 2 };
 
@@ -107,7 +110,7 @@ static bool read_change_reply(struct reader *reader, struct frame *out)
     return !reader->bad;
 }
 
-/* ---- the bodies with which a follower fetches a snapshot */
+/* ---- The four frames with which a follower fetches a snapshot */
 
 static void write_open_reply(struct writer *writer, const struct frame *frame)
 {
@@ -213,9 +216,9 @@ static bool decode_chunk(struct reader *reader, struct frame *out)
     return file > 0 && size <= SNAPSHOT_CHUNK_MAX && offset < total && size <= total - offset;
 }
 
-/* ---- a member's status report: its free space, and what it has measured */
+/* ---- A member's status report: its free space, its health and its measurements */
 
-enum { REPORT_WITNESS = 1, REPORT_LASTING_LEADER = 2 }; /* the flags of a report */
+enum { REPORT_WITNESS = 1, REPORT_LASTING_LEADER = 2 };
 
 static size_t report_size(const struct frame *frame)
 {
@@ -286,9 +289,10 @@ static bool read_report(struct reader *reader, struct frame *out)
     return true;
 }
 
-/* ---- encoding */
+/* ---- Encoding a frame of any type */
 
-/* Size of the body, or of its part under the frame's checksum for a Raft message. */
+/* Returns how many bytes of the body the frame's checksum covers.  That is the whole body, except
+ * for the log records of an append, which have their own checksums. */
 static size_t checked_body_size(const struct frame *frame)
 {
     switch (frame->type) {
@@ -332,7 +336,8 @@ static size_t checked_body_size(const struct frame *frame)
     case FRAME_ACKNOWLEDGED:
         return ACKNOWLEDGED_SIZE;
     }
-    ASSERT(frame->type == FRAME_RAFT); /* unknown frame type */
+    /* This fails on purpose: the switch handles every valid type. */
+    ASSERT(frame->type == FRAME_RAFT);
     return 0;
 }
 
@@ -471,7 +476,7 @@ struct blob *frame_encode(const struct frame *frame)
     return blob;
 }
 
-/* ---- decoding */
+/* ---- Decoding a frame of any type */
 
 static bool read_forward(struct reader *reader, struct frame *out)
 {

@@ -1,4 +1,5 @@
-/* frame.h - private to src/wire: the parts of the frame codec. */
+/* frame.h - the sizes that all frames share, and the functions of frame_raft.c that frame.c calls
+ * for the body of a Raft message. */
 #ifndef WIRE_FRAME_FRAME_H
 #define WIRE_FRAME_FRAME_H
 
@@ -11,19 +12,23 @@
 
 enum {
     FRAME_HEADER_SIZE = 24,
-    FRAME_CHECKSUM_SIZE = 8, /* the checksum comes first and covers what follows it */
+    /* A frame begins with its checksum, which covers the bytes that follow. */
+    FRAME_CHECKSUM_SIZE = 8,
     FRAME_SIZE_MAX = PEER_BODY_MAX - ENVELOPE_SIZE,
 };
 
-/* frame_raft.c: the body of FRAME_RAFT.  The checked part is under the frame's checksum; after
- * it, in an append, come the records, each under its own. */
+/* The body of a Raft message has two parts.  The frame's checksum covers the first, the *checked*
+ * part.  The second part holds the log records of an append, each with its own checksum.  These two
+ * functions return the sizes of the two parts. */
 size_t frame_raft_checked_size(enum raft_msg_type type);
 size_t frame_raft_records_size(const struct frame *frame);
 void frame_raft_write(struct writer *writer, const struct frame *frame);
 
-/* How many bytes of `body` are checked; false if that is unknown or the body is too short. */
+/* Sets `checked` to the number of bytes of `body` that the frame's checksum covers.  Returns false
+ * if the type of message is unknown, or if `body` is too short. */
 bool frame_raft_measure(struct slice body, size_t *checked);
-/* Reads the whole body; the frame's checksum has been found right. */
+/* Decodes the whole body, and returns false if it is invalid.  The caller has already verified the
+ * frame's checksum. */
 bool frame_raft_read(struct reader *reader, struct frame_scratch *scratch, struct frame *out);
 
 #endif

@@ -1,7 +1,8 @@
-/* frame_raft.c - Raft messages as bodies of frames, with the records that an append carries.
+/* frame_raft.c - encodes and decodes Raft messages as the bodies of frames, including the log
+ * records that an append carries.
  *
- * What contradicts itself is refused here, so that the core sees only messages that some
- * server in some state could have sent. */
+ * The decoder rejects a message that contradicts itself, such as one whose last log term is above
+ * its current term.  So the Raft core sees only messages that a correct server could have sent. */
 #include "../cursor.h"
 #include "frame.h"
 
@@ -12,20 +13,25 @@
 #include <holdfast/wire.h>
 
 enum {
-    MSG_HEADER_SIZE = 32, /* type, flags, from, to, term; the same in all messages */
+    /* Every message begins with its type, flags, sender, receiver and term, in this many bytes. */
+    MSG_HEADER_SIZE = 32,
     APPEND_FIELDS_SIZE = 32,
-    FLAG_PRE = 1 << 0,          /* vote, vote reply */
-    FLAG_TRANSFER = 1 << 1,     /* vote */
-    FLAG_GRANTED = 1 << 1,      /* vote reply */
-    FLAG_OK = 1 << 0,           /* append reply */
-    FLAG_WITNESS = 1 << 2,      /* vote reply */
-    FLAG_FEWER_COPIES = 1 << 0, /* heartbeat */
-    FLAG_BYPASSED = 1 << 1,     /* heartbeat */
+    /* The meaning of a flag depends on the type of message.  `kinds` below lists the flags of each
+     * type. */
+    FLAG_PRE = 1 << 0,
+    FLAG_TRANSFER = 1 << 1,
+    FLAG_GRANTED = 1 << 1,
+    FLAG_OK = 1 << 0,
+    FLAG_WITNESS = 1 << 2,
+    FLAG_FEWER_COPIES = 1 << 0,
+    FLAG_BYPASSED = 1 << 1,
 };
 
 static const struct {
-    uint8_t code;        /* on the wire; stays when enum raft_msg_type grows */
-    uint8_t fields_size; /* bytes after the message header, records not counted */
+    /* The type's number in a frame.  It stays the same if enum raft_msg_type is reordered. */
+    uint8_t code;
+    /* The size of the fields after the message header, without the log records of an append. */
+    uint8_t fields_size;
     uint8_t known_flags;
 } kinds[RAFT_MSG_TYPES] = {
     [RAFT_VOTE] = { 1, 16, FLAG_PRE | FLAG_TRANSFER },
@@ -59,7 +65,7 @@ size_t frame_raft_checked_size(enum raft_msg_type type)
 _Static_assert(FRAME_HEADER_SIZE + MSG_HEADER_SIZE + APPEND_FIELDS_SIZE <= FRAME_OVERHEAD_MAX,
                "an append's overhead fits in what senders reserve");
 
-/* ---- encoding */
+/* ---- Encoding a Raft message */
 
 size_t frame_raft_records_size(const struct frame *frame)
 {
@@ -156,7 +162,7 @@ void frame_raft_write(struct writer *writer, const struct frame *frame)
     }
 }
 
-/* ---- decoding */
+/* ---- Decoding a Raft message */
 
 bool frame_raft_measure(struct slice body, size_t *checked)
 {
@@ -223,8 +229,8 @@ static void read_fields(struct reader *reader, uint8_t flags, struct raft_msg *m
     }
 }
 
-/* Index and term of a log position: both are 0 before the first entry, and no entry's term is above
- * the sender's. */
+/* Checks the index and the term of a log entry that a message names.  Either both are 0, for an
+ * empty log, or neither is.  The entry's term cannot be above `term`, the sender's current term. */
 static bool position_valid(raft_index index, raft_term entry_term, raft_term term)
 {
     return (index == 0) == (entry_term == 0) && entry_term <= term;
@@ -234,7 +240,8 @@ static bool msg_valid(const struct raft_msg *msg)
 {
     if (msg->from == 0 || msg->to == 0 || msg->from == msg->to)
         return false;
-    /* Term 0 is valid only in a pre-vote reply from a node that has never seen an election. */
+    /* A message with term 0 can only be a pre-vote reply, from a node that has never seen an
+     * election. */
     if (msg->term == 0 && msg->type != RAFT_VOTE_REPLY)
         return false;
 
@@ -247,8 +254,9 @@ static bool msg_valid(const struct raft_msg *msg)
     case RAFT_APPEND_REPLY:
         return !msg->append_reply.ok ||
                (msg->append_reply.conflict == 0 && msg->append_reply.conflict_term == 0);
-    case RAFT_HEARTBEAT: /* the term may be left out: the sender's term index may not reach so far
-                          */
+    case RAFT_HEARTBEAT:
+        /* position_valid is too strict here.  The leader sends `commit_term` 0 if it no longer
+         * knows the term of the entry at `commit`. */
         return msg->heartbeat.commit_term <= msg->term &&
                (msg->heartbeat.commit > 0 || msg->heartbeat.commit_term == 0);
     case RAFT_SNAPSHOT:
@@ -265,7 +273,8 @@ static bool msg_valid(const struct raft_msg *msg)
     return false;
 }
 
-/* The records of an append must be in order, and their terms must not decrease. */
+/* Decodes the log records of an append into `scratch`.  Returns false if a checksum fails, if the
+ * records' terms decrease, or if a term is above the sender's. */
 static bool read_records(struct reader *reader, struct frame_scratch *scratch, struct frame *out)
 {
     const struct raft_msg *msg = &out->raft.msg;
