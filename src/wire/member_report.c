@@ -1,5 +1,6 @@
 /* member_report.c - looks up a peer in a member's measurements, and names the kinds of health.
  * frame.c encodes the reports. */
+#include <holdfast/raft.h>
 #include <holdfast/wire.h>
 
 uint32_t measured_round_trip_us(const struct measurements *measured, raft_id peer)

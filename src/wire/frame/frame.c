@@ -12,7 +12,6 @@
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
 #include <holdfast/panic.h>
-#include <holdfast/raft.h>
 #include <holdfast/wire.h>
 
 #include <string.h>
