@@ -105,7 +105,7 @@ void http_server_resume(struct http_server *server)
     accept_resume(server);
 }
 
-/* ---- phases, reading, and counting buffered bytes */
+/* ---- reading the socket, and counting buffered bytes */
 
 void connection_set_phase(struct connection *connection, enum phase phase)
 {

@@ -42,14 +42,14 @@ enum phase {
     PHASE_BODY,
     /* The request is complete.  The handler has it, or gets it in this loop iteration. */
     PHASE_HANDLING,
-    PHASE_WRITING, /* The response is being sent. */
+    PHASE_WRITING, /* The handler has replied, and the socket is not read until all is sent. */
     PHASE_TUNNEL,  /* The connection has switched to another protocol (tunnel.c). */
     PHASE_H2,      /* The connection has switched to HTTP/2 (grpc/h2.c). */
     PHASE_CLOSING, /* The server sends its last bytes, and then waits for the client to close. */
 };
 
 struct connection {
-    TAILQ_ENTRY(connection) entry; /* Links the connection into server->connections. */
+    TAILQ_ENTRY(connection) entry; /* Links server->connections, which is ordered oldest first. */
     struct http_server *server;
     struct bufferevent *bev;
     struct evhttp_connection *evcon;
@@ -59,7 +59,7 @@ struct connection {
     struct event *readable;
     struct evbuffer_cb_entry *input_watch;
     int fd;
-    bool secure;             /* True if the connection uses TLS. */
+    bool secure;             /* True if the connection uses TLS, even during the handshake. */
     unsigned long tls_error; /* OpenSSL's error code if tls_read has failed, otherwise 0. */
     /* The value of tls_generation() when the client's certificate or key was last checked.  If the
      * value changes, the TLS files were reloaded and the client is checked again. */

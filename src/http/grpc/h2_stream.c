@@ -121,9 +121,9 @@ void h2_stream_add_header(struct h2_stream *stream, struct slice name, struct sl
      * compression, each byte of input can stand for a header of 4 KiB. */
     if (stream->header_status != 0)
         return;
+    /* As in HTTP/1, the path does not count against `headers_max`.  nghttp2 limits its size to
+     * 64 KiB. */
     if (stream->path_size == 0 && slice_equal(name, slice_text(":path")))
-        /* As in HTTP/1, the path does not count against `headers_max`.  nghttp2 limits its size to
-         * 64 KiB. */
         stream->path_size = value.size;
     if (size > h2_server_of(stream)->config.headers_max + stream->path_size)
         stream->header_status = 431;

@@ -156,11 +156,10 @@ bool http_stream_send(struct http_stream *stream, struct blob *bytes)
         stream->missing -= size;
     http_add_blob(part, bytes);
     evhttp_send_reply_chunk(stream->request->ev, part);
-    if (before > 0 &&
-        /* Each queued part occupies an evbuffer segment of at least 1 KiB, however small the part
-         * is.  Merge the waiting parts, so that a slow client does not hold much more memory than
-         * its bytes. */
-        evbuffer_get_length(out) <= LIVE_UNSENT_MAX)
+    /* Each queued part occupies an evbuffer segment of at least 1 KiB, however small the part is.
+     * Merge the waiting parts, so that a slow client does not hold much more memory than its
+     * bytes. */
+    if (before > 0 && evbuffer_get_length(out) <= LIVE_UNSENT_MAX)
         require_memory(evbuffer_pullup(out, -1) != NULL);
     reply_flush(connection, before, on_written);
     stream->lagging = stream->lagging || evbuffer_get_length(out) > stream->unsent_max;
