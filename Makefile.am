@@ -82,10 +82,7 @@ EXTRA_DIST += clients/python/README.md clients/python/pyproject.toml \
 	clients/python/holdfast/py.typed $(wildcard $(srcdir)/clients/python/holdfast/*.py)
 
 EXTRA_DIST += autogen.sh .clang-format .ci/run scripts/bench scripts/check scripts/demo scripts/fuzz scripts/upgrade-from \
-	scripts/arm64.sh scripts/conformance.sh scripts/lib.sh scripts/packages scripts/packages.sh tests/sim/mutants.txt \
+	scripts/arm64.sh scripts/conformance.sh scripts/lib.sh scripts/packages scripts/packages.sh \
 	scripts/libevent_probe.c scripts/static scripts/static_program.c scripts/systems.sh \
-	$(wildcard $(srcdir)/src/*/.may_include) $(wildcard $(srcdir)/tests/*/*.[psl][yhu]*) \
-	$(wildcard $(srcdir)/tests/script/*.script) $(wildcard $(srcdir)/tests/golden/*.txt) tests/launch tests/run tests/timed \
-	$(wildcard $(srcdir)/tests/cluster/*/*.py) tests/cluster/cli/test_completion.bash tests/fuzz/corpus debian \
-	$(wildcard $(srcdir)/tests/cluster/compatibility/*.tar.xz) \
+	$(wildcard $(srcdir)/src/*/.may_include) debian \
 	examples/kubernetes examples/load-balancers examples/monitoring

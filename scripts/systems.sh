@@ -103,6 +103,6 @@ check_static() {
     fi
     make_in "$top/build-gcc" || return 0
     say "testing"
-    HOLDFAST_STATIC=$folder/release/holdfast HOLDFAST=$top/tests/systems/holdfast \
+    HOLDFAST_STATIC=$folder/release/holdfast HOLDFAST=$top/tests/platforms/holdfast \
         test_in "$top/build-gcc" check "TESTS=\$(STATIC_RUN)" "$@"
 }

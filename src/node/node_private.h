@@ -68,8 +68,8 @@ struct node {
     /* The processor time, in the units of `work`, that small reads of old revisions have spent in
      * this iteration.  They run as they arrive, outside any task, so queries.c limits them. */
     uint64_t past_lookups_work;
-    /* The sum of the `work` that all iterations have spent.  tests/work compares it with the real
-     * processor time. */
+    /* The total `work` of all iterations so far.  tests/node/work compares it with the
+     * real processor time. */
     uint64_t work_done;
     /* Each store's total time of waiting for the disk, as of the start of this iteration. */
     uint64_t state_waited_us, log_waited_us;

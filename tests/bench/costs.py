@@ -15,7 +15,7 @@ import sys
 import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "cluster"))
+sys.path.insert(0, os.path.join(HERE, ".."))
 from support.cluster import Connection, wait_for
 from support.otlp_collector import Collector
 from support.secure_cluster import SecureCluster

@@ -16,7 +16,7 @@ import time
 
 from clusters import HERE, BenchError, add_flags, get_json, progress, run, run_wrk, systems
 
-sys.path.append(os.path.join(HERE, "../cluster"))
+sys.path.append(os.path.join(HERE, ".."))
 # pylint: disable=wrong-import-position
 from support.grpc_client import RANGE, Channel
 

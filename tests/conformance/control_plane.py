@@ -21,7 +21,7 @@ import time
 from go_suite import folder_for, go_compile
 from programs import HERE, run
 from support.cluster import PROGRAM, Cluster, Node, Response, env_int, wait_for
-from upstream import need
+from support.etcd_programs import need
 
 HOST = "192.0.2.1" # of the control plane, and of etcd
 PODS, SECRETS_MB = env_int("HOLDFAST_PODS", 10_000), env_int("HOLDFAST_SECRETS_MB", 100)

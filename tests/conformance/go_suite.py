@@ -15,7 +15,7 @@ import tempfile
 
 from programs import HERE, run, unpacked
 from support.cluster import BUG, PROGRAM, env_int
-from upstream import isolated, need
+from support.etcd_programs import isolated, need
 
 
 @dataclasses.dataclass

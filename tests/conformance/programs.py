@@ -1,17 +1,14 @@
-"""The programs that scripts/conformance.sh provides.  Importing this makes the fixtures of
-tests/cluster and tests/etcd importable."""
+"""The programs that scripts/conformance.sh provides."""
 import os
 import pathlib
 import subprocess
 import sys
 import unittest
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path[1:1] = [str(HERE.parent / "cluster"), str(HERE.parent / "etcd")]
-
-# pylint: disable=wrong-import-position
 from support.cluster import main
-from upstream import isolated
+from support.etcd_programs import isolated
+
+HERE = pathlib.Path(__file__).resolve().parent
 
 
 def unpacked(path):

@@ -1,16 +1,11 @@
 #!/usr/bin/env python3
 """The way back of docs/ETCD.md, with an etcd whose revision etcdutl has raised."""
-import os
 import re
 import subprocess
-import sys
 import tempfile
 import unittest
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "etcd"))
-
-# pylint: disable=wrong-import-position
-from upstream import Etcdctl, need, real_etcd, single_node
+from support.etcd_programs import Etcdctl, need, real_etcd, single_node
 from support.cluster import PROGRAM, main
 
 

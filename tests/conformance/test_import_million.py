@@ -1,17 +1,12 @@
 #!/usr/bin/env python3
 """holdfast etcd-import copies a million keys in less than 64 MiB."""
 import contextlib
-import os
 import random
 import subprocess
-import sys
 import time
 import unittest
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "etcd"))
-
-# pylint: disable=wrong-import-position
-from upstream import Etcdctl, real_etcd, single_node
+from support.etcd_programs import Etcdctl, real_etcd, single_node
 from support.cluster import PROGRAM, main
 from support.grpc_client import TXN, Channel, delimited, prefixed
 

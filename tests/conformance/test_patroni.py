@@ -10,7 +10,7 @@ import unittest
 
 from programs import main_isolated, report, run, unpacked
 from support.cluster import Cluster, Connection, wait_for
-from upstream import Etcdctl, need
+from support.etcd_programs import Etcdctl, need
 
 # PostgreSQL refuses to run as root.
 AS_USER = "unshare", "--map-user=1000", "--map-group=1000"

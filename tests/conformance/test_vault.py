@@ -9,7 +9,7 @@ import unittest
 
 from programs import main_isolated, report, run
 from support.cluster import Cluster, Connection, wait_for
-from upstream import need, running
+from support.etcd_programs import need, running
 
 # Vault encrypts each part of a path, which makes the key about ten times as long.
 PATHS = ["/".join(f"level-{level}-of-the-tree" for level in range(depth)) + "/secret" for depth in (1, 4, 12, 30)]

@@ -2,7 +2,7 @@
  *
  * A test makes a file of FAULT_SLOTS whole numbers of 64 bits and names it in HOLDFAST_FAULTS;
  * the library maps it, so a change takes effect with the next system call.  The slots stand in
- * tests/cluster/support/disk_faults.py once more. */
+ * tests/support/disk_faults.py once more. */
 #ifndef TESTS_FAULTS_H
 #define TESTS_FAULTS_H
 

@@ -1,10 +1,10 @@
 /* fuzz_apply.c - commands of all kinds, applied to a state machine that flushes, sweeps, dies and
- * comes back as the input says, to one that does not, and to the model (tests/support/kv_model.h):
+ * comes back as the input says, to one that does not, and to the model (tests/statemachine/model/kv_model.h):
  * all results, reads and digests must be the same. */
 #include "tests/fuzz/fuzz.h"
-#include "tests/support/kv_check.h"
-#include "tests/support/memory_faults.h"
-#include "tests/unit/test_statemachine_support.h"
+#include "tests/statemachine/model/kv_check.h"
+#include "tests/storage/memory_faults.h"
+#include "tests/statemachine/statemachine_fixture.h"
 
 enum { ENTRIES_MAX = 400, RAW_MAX = 32 };
 

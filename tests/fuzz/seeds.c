@@ -1,7 +1,7 @@
 /* seeds.c - writes the first inputs of the targets that take binary formats: real encodings.
  * usage: seeds FOLDER.  To be run again when a format has changed. */
 #include "tests/fuzz/fuzz.h"
-#include "tests/unit/test_wire_support.h"
+#include "tests/wire/wire_fixture.h"
 
 #include <holdfast/cluster_version.h>
 

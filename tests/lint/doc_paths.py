@@ -23,6 +23,7 @@ def known_paths(top):
         parts = path.split("/")
         known.update("/".join(parts[first:end]) for end in range(1, len(parts) + 1) for first in range(end))
     # Test programs are not in the tree until they are built.
+    known.update(path.removesuffix(".c") for path in sources.files(top, ["tests"], (".c",)))
     for makefile in sources.files(top, ["tests"], (".am",)):
         text = "\n".join(sources.lines_of(top, makefile)).replace("%D%", os.path.dirname(makefile))
         known.update(re.findall(r"\btests/[\w/-]+(?=\s)", text))

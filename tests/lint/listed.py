@@ -1,22 +1,41 @@
 #!/usr/bin/env python3
-"""Every test file is in exactly one list of tests/include.am, so none is forgotten."""
+"""The tests mirror src, and the build fragments name only tests that exist.
+
+make finds the tests by their file names, so none can be forgotten.  But a renamed test would silently lose
+its class, and two tests that differ only in their ending would write the same log."""
+import collections
+import fnmatch
 import os
 import re
 
 import sources
 
-TEST_FILE = re.compile(r"/test_\w+\.(c|py|sh|bash)$|/fuzz_\w+\.c$|/check_\w+\.sh$|^tests/lint/\w+\.(py|sh)$")
-NO_TESTS = {"tests/lint/sources.py"}
+
+def stale_names(top, paths):
+    for fragment in (path for path in paths if path.endswith("/include.am")):
+        text = "\n".join(sources.lines_of(top, fragment))
+        for name in re.findall(r"%D%/((?:\w+/)*(?:test_\w+\.(?:c|py|sh|bash)\b|\w*%[\w.]*))", text):
+            if not fnmatch.filter(paths, f"{os.path.dirname(fragment)}/{name.replace('%', '*')}"):
+                yield f"{fragment} names {name}, but there is no such test"
 
 
-def check(top, listed):
-    """The complaints, and the number of test files.  A C test is listed by its program."""
-    paths = [path for path in sources.files(top, ["tests"], ("",))
-             if TEST_FILE.search(path) and path not in NO_TESTS]
-    counts = {path: listed.count(path.removesuffix(".c")) for path in paths}
-    return [f"{path} is listed {count} times: name it in exactly one list of tests in tests/include.am"
-            for path, count in counts.items() if count != 1], len(paths)
+def shared_logs(tests):
+    counts = collections.Counter(os.path.splitext(test)[0] for test in tests)
+    return [f"two tests would write {stem}.log: rename one" for stem, count in counts.items() if count > 1]
+
+
+def untested_folders(top, quick_tests):
+    folders = {path.split("/")[1] for path in sources.files(top, ["src"], (".c",))}
+    return [f"src/{folder} has no quick test: add one in tests/{folder}" for folder in sorted(folders)
+            if not any(test.startswith(f"tests/{folder}/") for test in quick_tests)]
+
+
+def check(top, quick_tests):
+    """The complaints, and the number of test files."""
+    paths = sources.files(top, ["tests"], (".am", ".c", ".py", ".sh", ".bash"))
+    tests = [path for path in paths if os.path.basename(path).startswith("test_")]
+    return [*stale_names(top, paths), *shared_logs(tests), *untested_folders(top, quick_tests)], len(tests)
 
 
 if __name__ == "__main__":
-    sources.finish("listed", *check(sources.TOP, os.environ["LISTED_TESTS"].split()))
+    sources.finish("listed", *check(sources.TOP, os.environ["QUICK_SUITE"].split()))

@@ -281,12 +281,15 @@ class DocPaths(unittest.TestCase):
 
 
 class Listed(unittest.TestCase):
-    def test_a_test_listed_never_or_twice_is_reported(self):
-        tree = Tree(**{f"tests/{path}": "" for path in ("unit/test_a.c", "cluster/deep/test_b.py", "cluster/helper.py")})
-        both = ["tests/unit/test_a", "tests/cluster/deep/test_b.py"]
-        self.assertEqual(listed.check(tree.top, both), ([], 2))
-        self.assertIn("test_b.py is listed 0 times", listed.check(tree.top, both[:1])[0][0])
-        self.assertIn("test_a.c is listed 2 times", listed.check(tree.top, both + both[:1])[0][0])
+    def test_a_stale_name_a_shared_log_or_an_untested_folder_is_reported(self):
+        good = {"src/a/a.c": "", "tests/a/test_a.c": "", "tests/a/deep/test_b.py": "",
+                "tests/a/include.am": "SLOW_TESTS += %D%/test_a.c %D%/deep/%\n"}
+        for change, complaint in (({}, None), ({"tests/a/include.am": "SLOW_TESTS += %D%/test_b.py\n"}, "no such test"),
+                                  ({"tests/a/include.am": "SLOW_TESTS += %D%/gone/%\n"}, "no such test"),
+                                  ({"tests/a/test_a.py": ""}, "two tests"), ({"src/b/b.c": ""}, "src/b has no quick test")):
+            tree = Tree(**{**good, **change})
+            found = listed.check(tree.top, ["tests/a/test_a.c"])[0]
+            self.assertEqual([complaint in text for text in found], [True] if complaint else [])
 
 
 class LogMembers(unittest.TestCase):

@@ -1,3 +1,3 @@
 #!/bin/sh
 # The simulator for the quick suite: fewer seeds, and without the search for the planted bugs.
-HOLDFAST_SEEDS=225 HOLDFAST_MUTANTS=none exec sh "$top_srcdir/tests/sim/check_sim.sh"
+HOLDFAST_SEEDS=225 HOLDFAST_MUTANTS=none exec sh "$top_srcdir/tests/sim/test_many_seeds.sh"

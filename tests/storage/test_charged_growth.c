@@ -3,7 +3,7 @@
  *
  * HOLDFAST_TRIALS: how many; HOLDFAST_SEED: the number of the first. */
 #include "state_file.h"
-#include "tests/unit/test_statemachine_support.h"
+#include "tests/statemachine/statemachine_fixture.h"
 
 #include <inttypes.h>
 #include <sys/param.h>

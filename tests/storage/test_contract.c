@@ -1,7 +1,7 @@
 /* test_contract.c - the contract of storage.h.  Each test runs on the LMDB stores and on the
  * in-memory stores. */
 #include "harness.h"
-#include "tests/support/memory_faults.h"
+#include "tests/storage/memory_faults.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -2,7 +2,7 @@
  * because of it. */
 #include "harness.h"
 #include "src/storage/lmdb/log_row.h"
-#include "tests/support/memory_faults.h"
+#include "tests/storage/memory_faults.h"
 
 #include <lmdb.h>
 

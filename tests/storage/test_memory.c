@@ -1,7 +1,7 @@
 /* test_memory.c - the fault injection of the simulated disk: when jobs are written, what a crash
  * keeps, and what a flipped bit does. */
 #include "harness.h"
-#include "tests/support/memory_faults.h"
+#include "tests/storage/memory_faults.h"
 
 #include <stdlib.h>
 

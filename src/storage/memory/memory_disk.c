@@ -1,6 +1,6 @@
 /* memory_disk.c - the contents of a simulated disk: the log, its `meta` rows and the state's
  * tables.  Entries and values have the same bytes as in LMDB, so the same checksums detect a
- * flipped bit.  In tests, tests/support/memory_faults.c controls when jobs are written and what a
+ * flipped bit.  In tests, tests/storage/memory_faults.c controls when jobs are written and what a
  * crash loses. */
 #include "memory_disk.h"
 

@@ -86,7 +86,7 @@ struct memory_disk {
     struct snapshot_memory *snapshot_store;
 };
 
-/* tests/support/memory_faults.c controls the stores through these functions:
+/* tests/storage/memory_faults.c controls the stores through these functions:
  *     *_write_one   carries out the oldest queued job, and returns false if there is none
  *     *_unwritten   returns the number of queued jobs
  *     *_crash       frees the store, after writing the first `kept` of its queued jobs */

@@ -8,7 +8,7 @@
 #include "src/node/health/space.h"
 #include "src/node/peers.h"
 #include "tests/sim/real/real.h"
-#include "tests/support/memory_faults.h"
+#include "tests/storage/memory_faults.h"
 
 #include <inttypes.h>
 

@@ -1,7 +1,7 @@
 /* real_driver.c - what src/server is to a node in the product: its clock, its turns, its disk, its
  * starts and crashes. */
 #include "tests/sim/real/real.h"
-#include "tests/support/memory_faults.h"
+#include "tests/storage/memory_faults.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -3,7 +3,7 @@
 #include "tests/sim/mutants.h"
 #include "src/raft/raft_state.h"
 #include "tests/sim/real/real.h"
-#include "tests/support/memory_faults.h"
+#include "tests/storage/memory_faults.h"
 
 #include <inttypes.h>
 

@@ -1,7 +1,7 @@
 /* real_repair.c - tier 2: a node that meets damage in its state restarts with a check, as in
  * src/server/damage.c, and repairs itself. */
 #include "tests/sim/real/real.h"
-#include "tests/support/memory_faults.h"
+#include "tests/storage/memory_faults.h"
 
 #include <inttypes.h>
 

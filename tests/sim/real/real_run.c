@@ -1,7 +1,7 @@
 /* real_run.c - a run of tier 2: options, faults, the safety phase, then the liveness phase, and the
  * history through the linearizability checker. */
 #include "tests/sim/real/real.h"
-#include "tests/support/memory_faults.h"
+#include "tests/storage/memory_faults.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

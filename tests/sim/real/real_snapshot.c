@@ -1,7 +1,7 @@
 /* real_snapshot.c - tier 2: log compaction, snapshots that are damaged in transit, and their
  * invariants. */
 #include "tests/sim/real/real.h"
-#include "tests/support/memory_faults.h"
+#include "tests/storage/memory_faults.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

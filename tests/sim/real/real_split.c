@@ -6,7 +6,7 @@
 #include "src/node/timeouts.h"
 #include "src/storage/value_checksum.h"
 #include "tests/sim/real/real.h"
-#include "tests/support/memory_faults.h"
+#include "tests/storage/memory_faults.h"
 
 #include <holdfast/cluster_version.h>
 

@@ -1,6 +1,6 @@
 /* real_store.c - the multi-version store under pressure, and its model.
  *
- * The model (tests/support/kv_model.h) applies each entry when it is first committed, and forgets
+ * The model (tests/statemachine/model/kv_model.h) applies each entry when it is first committed, and forgets
  * nothing.  So it knows the result of every entry and the answer to every read, on any node.  This
  * file compares the nodes' state machines with it; real_programs.c does so for their answers. */
 #include "tests/sim/real/real_store.h"

@@ -3,7 +3,7 @@
 #define SIM_REAL_REAL_STORE_H
 
 #include "tests/sim/real/real.h"
-#include "tests/support/kv_check.h"
+#include "tests/statemachine/model/kv_check.h"
 
 /* Keys and values are short, so that snapshots stay small.  The model test has the long ones. */
 enum { REAL_KEY_BYTES = 4, REAL_VALUE_BYTES = 40 };

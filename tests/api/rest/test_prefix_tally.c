@@ -1,0 +1,44 @@
+/* The limits of a tally.  tests/api/rest/test_usage.py compares its results with a model. */
+#include "src/api/rest/prefix_tally.h"
+
+#include "tests/statemachine/statemachine_fixture.h"
+
+START_TEST(a_tally_ends_at_ten_million_keys)
+{
+    struct prefix_tally tally = { 0 };
+    unsigned char key[6] = "a/";
+    uint64_t n = 0;
+    while (n <= TALLY_KEYS_MAX && prefix_tally_add(&tally, slice_of(key, sizeof key), 1000))
+        big_endian_put(key + 2, ++n, 4);
+    prefix_tally_end(&tally);
+    ck_assert_uint_eq(n, 10000000);
+    ck_assert_uint_eq(tally.by_keys.rows[0].sum.keys, n);
+    ck_assert_uint_eq(tally.by_bytes.rows[0].sum.bytes, n * (KEY_OVERHEAD + sizeof key + 1000));
+    prefix_tally_fini(&tally);
+}
+END_TEST
+
+START_TEST(prefixes_nest_as_deeply_as_keys_allow)
+{
+    struct prefix_tally tally = { 0 };
+    char key[KEY_SIZE_MAX];
+    memset(key, '/', sizeof key);
+    for (size_t size = 1; size <= sizeof key; size++)
+        prefix_tally_add(&tally, slice_of(key, size), 0);
+    prefix_tally_end(&tally);
+    for (size_t i = 0; i < TALLY_ROWS_MAX; i++) {
+        ck_assert_uint_eq(tally.by_keys.rows[i].name->size, i + 1);
+        ck_assert_uint_eq(tally.by_keys.rows[i].sum.keys, KEY_SIZE_MAX - i);
+    }
+    prefix_tally_fini(&tally);
+}
+END_TEST
+
+int main(void)
+{
+    const TTest *const tests[] = {
+        a_tally_ends_at_ten_million_keys,
+        prefixes_nest_as_deeply_as_keys_allow,
+    };
+    return run_tests("prefix tally", tests, sizeof tests / sizeof tests[0], 300);
+}

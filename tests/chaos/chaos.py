@@ -1,0 +1,566 @@
+"""Injects faults into a cluster of real nodes under load, and checks that it stays correct.
+
+    tests/run tests/chaos/chaos.py [--nodes N] [--witness] [--seconds N] [--rate N] [--seed N]
+        [--faults NAME,...] [--options NAME,...] [--namespaces] [--machine FIELD=N,...]
+
+Eight clients record their requests and responses while faults are injected, alone and combined.  At the end
+all nodes must have the same content, and holdfast-linear must find the history linearizable.  Meanwhile clients
+watch (chaos_watchers.py), compete for a lock (chaos_locks.py) and share a semaphore and jobs (chaos_queues.py), and no node's revision may go backwards
+(chaos_revisions.py).  While the faults stay unchanged, a node that passes /readyz must serve a read (chaos_readiness.py).  The seed also chooses
+the nodes' options (chaos_options.py) and their machine (support/machine.py); the longer the run, the slower that may
+be.  After healing, writes must commit, leases must end and the term must stop growing.  A run in which too
+little happened fails: see `Run.check_coverage`.  A run with drills ends with a real recovery or restore (chaos_split.py).
+The seed is printed; after a failure all logs and the history are kept."""
+import argparse
+import bisect
+import collections
+import contextlib
+import itertools
+import json
+import math
+import os
+import re
+import subprocess
+import sys
+import time
+import http.client
+
+import chaos_damage
+import chaos_faults
+import chaos_firewall
+import chaos_members
+import chaos_options
+import chaos_readiness
+import chaos_split
+import chaos_wipes
+import chaos_witness
+from chaos_clients import CLAIMS, ClientPool
+from chaos_locks import Locks
+from chaos_queues import Queues
+from chaos_revisions import Revisions
+from chaos_watchers import Watchers
+from support import disk_faults as disk, machine as machines, namespaces
+from support.chaos_cluster import ChaosCluster, Proxy, seeded
+from support.cluster import PATIENCE, SEED, ask, wait_for
+
+LINEAR = os.environ.get("HOLDFAST_LINEAR", os.path.join(disk.BUILD, "tests", "linear", "holdfast-linear"))
+BEFORE_FIRST_FAULT = 300
+WATCHERS = int(os.environ.get("HOLDFAST_WATCHERS", 5))
+ROUNDS_MIN = 8 # in half a minute; slow machines and instrumented nodes get up to four times as long
+HEAL_S, HEAL_SAMPLES = 4.0, 5
+SLOW_FLUSH_MS = 30 # with queueing and hiccups, a write may take the 250 ms that raise an alarm
+FULL_RATE = 400 # about the requests a second without --rate, for which the other figures are chosen
+LEASED = "leased/"
+ALL = chaos_faults.ALL + chaos_members.MEMBERS + chaos_wipes.WIPES + chaos_members.SNAPSHOTS + chaos_damage.DAMAGE + \
+    (chaos_split.Drill,) + chaos_firewall.FIREWALL
+
+
+def slowdown(rate):
+    return max(1, FULL_RATE / rate) if rate else 1
+
+
+class Run:
+    def __init__(self, cluster, seconds, seed, kinds, short_log=False, lying=False, rate=0):
+        self.cluster, self.seconds, self.kinds = cluster, seconds, kinds
+        self.seed, self.short_log, self.lying, self.rate = seed, short_log, lying, rate
+        self.rng = seeded(seed, "faults")
+        # On a slow machine, rounds of faults take this many times as long, and so do requests.
+        self.round_scale = 1 + cluster.commit_s / 0.2
+        self.request_scale = max(cluster.machine.request_scale, slowdown(rate))
+        self.counts = collections.Counter()
+        self.problems = []
+        self.freezes = contextlib.ExitStack()
+        self.rounds, self.upcoming = 0, self.initial_order()
+        self.membership = chaos_members.Membership(self, len(cluster.nodes))
+        self.started = time.monotonic()
+
+    def count(self, what, by=1):
+        self.counts[what] += by
+
+    def problem(self, what):
+        self.problems.append(what)
+        self.log("PROBLEM: " + what)
+
+    def log(self, what):
+        print(f"{time.monotonic() - self.started:8.2f} {what}", flush=True)
+
+    # ---- faults
+
+    def changes_members(self):
+        return any(kind in chaos_members.FINISHED for kind in self.kinds)
+
+    def wipes_disks(self):
+        return any(kind in chaos_wipes.WIPES for kind in self.kinds)
+
+    def initial_order(self):
+        """The shuffled faults, arranged so that even a short run has a membership change, a lost disk, a
+        snapshot, a freeze, a lost site and a drill."""
+        upcoming = list(self.kinds)
+        self.rng.shuffle(upcoming)
+        for early in ((chaos_faults.Freeze,), chaos_members.FINISHED, chaos_wipes.WIPES, chaos_members.SNAPSHOTS,
+                      (chaos_witness.SiteLost,), (chaos_split.Drill,)):
+            kinds = [kind for kind in upcoming if kind in early]
+            if kinds:
+                upcoming.remove(kinds[0])
+                upcoming.insert(len(upcoming) - self.rng.randrange(min(3, len(upcoming) + 1)), kinds[0])
+        return upcoming
+
+    def draw(self):
+        """Picks one to three faults. Every kind is used before any is repeated."""
+        n = 1 if self.rng.random() < 0.5 else self.rng.choice((2, 3))
+        drawn = []
+        while len(drawn) < n:
+            if not self.upcoming:
+                self.upcoming = list(self.kinds)
+                self.rng.shuffle(self.upcoming)
+            drawn.append(self.upcoming.pop())
+        return [kind(self) for kind in drawn]
+
+    def check_processes(self):
+        """A node may exit only with a status that an injected fault explains."""
+        for node in self.cluster.nodes:
+            process = node.process # other threads start nodes, too
+            status = process.poll()
+            if status is None or process.ended_by_us:
+                continue
+            expected = node.expected_status or ()
+            if status not in expected:
+                self.problem(f"{node.name} ended with status {status}: {''.join(node.log().splitlines()[-1:])}")
+            else:
+                self.count(f"ended with status {status}")
+            process.ended_by_us = True # report it only once
+
+    def heal(self):
+        self.cluster.heal_all()
+        for node in self.cluster.nodes + self.cluster.leaving:
+            if node.running():
+                node.resume()
+        self.check_processes()
+        for node in self.cluster.nodes + self.cluster.leaving:
+            node.faults.clear()
+        # A node whose disk has failed is about to exit: wait for that.
+        for node in self.cluster.nodes:
+            if node.expected_status and node.running() and node.faults.get(disk.FAILED) > node.failed_before:
+                try:
+                    node.process.wait(10 * PATIENCE)
+                except subprocess.TimeoutExpired:
+                    self.problem(f"{node.name} goes on though its disk refused a write")
+        self.check_processes()
+        for node in self.cluster.nodes:
+            self.cluster.revive(node)
+            node.expected_status = None
+
+    def round(self, alone=None):
+        faults = [alone(self)] if alone else self.draw()
+        for node in self.cluster.nodes:
+            node.failed_before = node.faults.get(disk.FAILED)
+        for fault in faults:
+            fault.begin()
+            self.count(fault.name)
+            if len(faults) > 1:
+                time.sleep(self.rng.uniform(0, 0.3))
+        self.log(" + ".join(map(repr, faults)))
+        self.count("alone" if len(faults) == 1 else "mixed")
+        end = time.monotonic() + chaos_faults.ELECTION_S * PATIENCE * self.round_scale * 10 ** self.rng.uniform(-0.5, 1)
+        while time.monotonic() < end:
+            time.sleep(self.rng.uniform(0.02, 0.15))
+            for fault in faults:
+                fault.tick()
+            self.check_processes()
+        if self.cluster.network.kind == "namespaces" and all(fault.is_static for fault in faults):
+            chaos_firewall.expect_writes(self)
+        if all(fault.is_static or fault.is_steady for fault in faults):
+            chaos_readiness.expect_ready_nodes_to_read(self)
+        for fault in faults:
+            fault.end()
+        self.heal()
+        for fault in faults:
+            fault.finish()
+        self.rounds += 1
+        # Mostly it recovers before the next round, sometimes not.
+        time.sleep(self.rng.choice((0.05, 0.5, 1.5)) * PATIENCE * self.round_scale)
+        self.check_processes()
+
+    # ---- the run
+
+    def inject_faults(self):
+        """Injects rounds of faults while the clients run."""
+        for kind in chaos_firewall.FIREWALL: # each alone first, so that even a short run checks that writes resume
+            if kind in self.kinds and not self.problems:
+                self.round(kind)
+        begun = time.monotonic()
+        min_rounds = max(min(ROUNDS_MIN, self.seconds / 4), self.seconds / 8 / PATIENCE) / self.round_scale
+        while not self.problems and not self.pool.shared.problems:
+            passed = time.monotonic() - begun
+            if passed > self.seconds and (self.rounds >= min_rounds and self.enough_leaders() or passed > 4 * self.seconds):
+                return
+            self.abandon_lease()
+            self.round()
+
+    def enough_leaders(self):
+        """The faults are random: many in a row may spare the leader."""
+        return self.terms() >= 1 + self.rounds / 5
+
+    def abandon_lease(self):
+        """Puts a key with a lease that is never renewed, if the cluster happens to work."""
+        with contextlib.suppress(OSError, http.client.HTTPException):
+            response = self.rng.choice(self.cluster.data_nodes()).put(f"{LEASED}{self.rounds}", b"", "?ttl=2s",
+                                                                      timeout=0.2 + 4 * self.cluster.commit_s)
+            self.count("leases abandoned", int(response.status == 200))
+
+    def leases_end(self):
+        def ended():
+            response = self.cluster.data_nodes()[0].request("GET", f"/kv?prefix={LEASED}", timeout=30)
+            return response.status == 200 and not response.json()["kvs"]
+        wait_for("the leases that were not renewed have ended", ended, 30 + 10 * self.cluster.commit_s, 0.1)
+
+    def execute(self):
+        """Runs the test. Returns False if it has already failed."""
+        cluster = self.cluster
+        if self.wipes_disks():
+            chaos_wipes.wipe_at_first_start(self)
+        chaos_options.admit_clients(cluster, cluster.wait_ready(60))
+        for node in cluster.nodes:
+            node.faults.set(disk.UNDO, 1)
+            node.faults.set(disk.LIE, int(self.lying))
+        if self.short_log:
+            chaos_members.write_large_values(cluster.wait_leader())
+        with Watchers(cluster, WATCHERS, self.seed) as watchers, Revisions(cluster, slowdown(self.rate)) as revisions:
+            if not self.run_clients(cluster):
+                return False
+            self.leases_end()
+            self.last_write()
+            watchers.catch_up()
+        self.problems += watchers.problems[:5] + revisions.problems[:5]
+        self.count("revisions observed", revisions.observed)
+        self.log(f"{len(watchers.truth)} revisions came to {WATCHERS} watchers, which changed nodes "
+                 f"{sum(watcher.hops for watcher in watchers.threads)} times")
+        self.converge()
+        self.read_all()
+        return True
+
+    def run_clients(self, cluster):
+        with (ClientPool(cluster, self.seed, self.rate) as pool, Locks(cluster, self.seed, slowdown(self.rate)) as locks,
+              Queues(cluster, self.seed, slowdown(self.rate)) as queues):
+            self.pool, pool.shared.uses_queues = pool, True
+            wait_for("enough requests are answered before the first fault",
+                     lambda: pool.answered() >= BEFORE_FIRST_FAULT / self.request_scale, 60)
+            self.log(f"{pool.answered()} requests were answered, the faults begin")
+            self.inject_faults()
+            self.log("all is healed")
+            if self.problems:
+                return False
+            healed, queues.draining = time.monotonic(), True
+            cluster.wait_ready(60)
+            self.sample_after_healing()
+            chaos_readiness.expect_ready_nodes_to_read(self)
+            locks.wait_for_each_api(healed)
+            self.problems += [*queues.problems(lambda query: self.listing(cluster.data_nodes()[0], query))][:5]
+        self.problems += pool.shared.problems[:5] + [*locks.problems()][:5]
+        self.count("locks held", len(locks.holds))
+        self.count("slots held", len(queues.holds))
+        self.count("jobs finished", len(queues.submitted))
+        return True
+
+    def sample_after_healing(self):
+        """Measures the clients' success rate after healing; a busy machine may need several samples."""
+        for _ in range(HEAL_SAMPLES):
+            before, term = self.pool.snapshot(), self.highest_term()
+            time.sleep(HEAL_S * PATIENCE + 10 * self.cluster.commit_s)
+            after = self.pool.snapshot()
+            healed = {name: after[name] - before[name] for name in after}
+            self.healed, self.all_healed = healed["ok"] + healed["condition"], sum(healed.values())
+            stable = self.highest_term() == term
+            if stable and self.serves():
+                return
+        if not stable:
+            self.problem("the term keeps growing after all is healed")
+
+    def highest_term(self):
+        return max((node.status() or {"term": 0})["term"] for node in self.cluster.nodes)
+
+    def serves(self):
+        return self.healed >= 0.8 * self.all_healed and self.healed >= 100 / self.request_scale
+
+    def last_write(self):
+        ask(self.cluster.data_nodes()[0], "DELETE", "/kv?prefix=" + CLAIMS) # so that the lease clock comes to rest
+        for node in self.cluster.data_nodes():
+            response = ask(node, "PUT", "/kv/the-last-write", {"value": node.name})
+            if response.status != 200:
+                self.problem(f"after all is healed a write through {node.name} fails: {response}")
+
+    def listing(self, node, how):
+        found, cursor = {}, ""
+        while True:
+            response = ask(node, "GET", f"/kv?limit=1000{how}{cursor}")
+            if response.status != 200:
+                raise AssertionError(f"list at {node.name}: {response}")
+            page = response.json()
+            for kv in page["kvs"]:
+                found[kv.pop("key")] = kv
+            if not page["more"]:
+                return found
+            cursor = "&cursor=" + page["cursor"]
+
+    def converge(self):
+        """Checks that the membership is as intended, and that all nodes have the same index and content."""
+        self.membership.check()
+
+        def same_index():
+            statuses = [node.status() for node in self.cluster.data_nodes()]
+            return all(statuses) and len({(s["applied_index"], s["commit_index"], s["revision"], s["keys"],
+                                       s["log_last_index"]) for s in statuses}) == 1 and statuses
+        lasting = {"clock_wrong", "network_slow"} # clocks stay wrong, and recovery takes time
+        if any(node.faults.get(disk.WALL_MS) for node in self.cluster.nodes):
+            lasting.add("certificate_expires")
+        if self.cluster.machine.flush_ms > SLOW_FLUSH_MS:
+            lasting.add("disk_slow")
+        with contextlib.suppress(AssertionError): # they are reported below
+            wait_for("the alarms of the faults end", lambda: all(
+                set((node.status() or {}).get("alarms", ())) <= lasting for node in self.cluster.nodes), 30, 0.2)
+        statuses = wait_for("all nodes have applied the same entries", same_index, 60)
+        if len({s["digest"] for s in statuses}) != 1 or any(set(s["alarms"]) - lasting for s in statuses):
+            self.problem(f"at entry {statuses[0]['applied_index']} the nodes report these digests and alarms: "
+                         f"{[(s['name'], s['digest'], s['alarms']) for s in statuses]}")
+        first = self.listing(self.cluster.data_nodes()[0], "&consistency=stale")
+        for node in self.cluster.data_nodes()[1:]:
+            other = self.listing(node, "&consistency=stale")
+            if other != first:
+                keys = sorted(k for k in first.keys() | other.keys() if first.get(k) != other.get(k))
+                self.problem(f"{node.name} differs from {self.cluster.data_nodes()[0].name} in {len(keys)} keys: "
+                             f"{[(k, first.get(k), other.get(k)) for k in keys[:3]]}")
+        self.keys = len(first)
+
+    def read_all(self):
+        """Completes the history with a final read of every key."""
+        call = time.monotonic_ns()
+        found = self.listing(self.cluster.data_nodes()[-1], "")
+        done = time.monotonic_ns()
+        self.history = os.path.join(self.cluster.directory, "history.jsonl")
+        named = set()
+        with open(self.history, "w", encoding="ascii") as out:
+            for client in self.pool.clients:
+                with open(client.path, encoding="ascii") as file:
+                    for line in file:
+                        out.write(line)
+                        named.update(re.findall(r'"key":"([^"]+)"', line))
+                os.unlink(client.path)
+            for key in sorted(named):
+                record = {"op": "get", "key": key, "process": 99, "call": call, "return": done, "outcome": "ok"}
+                if key in found:
+                    record.update(value=found[key]["value"], revision=found[key]["revision"],
+                                  version=found[key]["version"])
+                out.write(json.dumps(record) + "\n")
+
+    # ---- checks
+
+    def linearizable(self):
+        begin = time.monotonic()
+        checked = subprocess.run([LINEAR, self.history], capture_output=True, text=True, check=False)
+        self.checked = checked.stdout.strip().split("\n")[-1]
+        self.log(f"{self.checked} ({time.monotonic() - begin:.1f} s)")
+        if checked.returncode != 0:
+            self.problem(f"holdfast-linear, status {checked.returncode}:\n{checked.stdout}{checked.stderr}")
+
+    def revisions(self):
+        """Revisions are unique, and follow the real-time order of writes across all keys."""
+        writes, seen = [], {}
+        with open(self.history, encoding="ascii") as file:
+            for line in file:
+                op = json.loads(line)
+                if op["outcome"] != "ok" or op["op"] == "get":
+                    continue
+                revision = op.get("revision") or op.get("store_revision")
+                changes = op["op"] in ("set", "cas") or op.get("found") or \
+                    any(step["op"] == "set" or step.get("found") for step in op.get("ops", ()))
+                if revision is None or not changes:
+                    continue
+                writes.append((op["call"], op["return"], revision))
+                if revision in seen:
+                    self.problem(f"two writes have the revision {revision}: {seen[revision]} {line}")
+                seen[revision] = line
+        writes.sort(key=lambda write: write[1])
+        ends = [write[1] for write in writes]
+        highest = list(itertools.accumulate((write[2] for write in writes), max))
+        for call, _, revision in writes:
+            earlier = bisect.bisect_left(ends, call)
+            if earlier and highest[earlier - 1] >= revision:
+                self.problem(f"a write of revision {revision} began after revision {highest[earlier - 1]} "
+                             f"was acknowledged:\n{seen[revision]}{seen[highest[earlier - 1]]}")
+                return
+        self.log(f"{len(writes)} acknowledged changes have revisions in the order of time")
+
+    def terms(self):
+        """Terms in which a node led, from the logs; two leaders in one term are a bug."""
+        leaders = collections.defaultdict(set)
+        for node in self.cluster.all_nodes:
+            if not node.process:
+                continue
+            for term in re.findall(r"became leader term=(\d+)", node.log()):
+                leaders[int(term)].add(node.name)
+        for term, names in leaders.items():
+            if len(names) > 1:
+                self.problem(f"term {term} had two leaders: {sorted(names)}")
+        return len(leaders)
+
+    def snapshots_installed(self):
+        return sum(node.log().count("installed a snapshot") for node in self.cluster.all_nodes if node.process)
+
+    def check_coverage(self):
+        """A run in which nothing happened proves nothing."""
+        outcomes = self.pool.shared.outcomes
+        counters = {name: sum(node.faults.get(slot) for node in self.cluster.all_nodes)
+                    for name, slot in (("flushes", disk.SYNCS), ("refused by the disk", disk.FAILED),
+                                       ("connections led through the proxy", disk.CONNECTS),
+                                       ("readings of the wall clock", disk.WALL_READS))}
+        terms = self.terms()
+        installed = self.snapshots_installed()
+        self.log(f"{sum(outcomes.values())} operations: {outcomes}; {self.pool.shared.kinds}")
+        self.log(f"{self.rounds} rounds of faults: {dict(self.counts)}")
+        self.log(f"{installed} snapshots installed; {len(self.cluster.nodes)} members at the end: "
+                 f"{' '.join(node.name for node in self.cluster.nodes)}")
+        self.log(f"{terms} leaders; {counters}; {self.keys} keys at the end")
+        self.log(f"after healing {self.healed} of {self.all_healed} requests were answered")
+        wanted = [
+            (self.rounds >= self.seconds / 8 / PATIENCE / self.round_scale, "enough rounds of faults"),
+            (outcomes["ok"] >= 40 * self.seconds / PATIENCE / self.request_scale, "enough requests are answered"),
+            (self.enough_leaders(), "enough leader changes"),
+            (self.serves(), "most requests are answered after healing"),
+            (outcomes["unknown"] + outcomes["failed"] > 0, "some requests meet a fault"),
+            (outcomes["condition"] > 0, "some conditions fail"),
+            (self.counts["revisions observed"] > 100, "the nodes report their revisions"),
+            (self.counts[chaos_readiness.SERVED] > 0, "ready nodes serve reads"),
+            (counters["flushes"] > 100, "disk calls are intercepted"),
+            (self.cluster.network.kind != "proxy" or counters["connections led through the proxy"] > 0,
+             "peer traffic passes the proxy"),
+            (not self.short_log or installed > 0, "a snapshot is installed"),
+            (not self.changes_members() or self.counts["changes of the members finished"] > 0,
+             "a membership change completes"),
+            (not self.wipes_disks() or self.counts["disks wiped"] > 1, "a disk is lost while clients write"),
+            (chaos_faults.Freeze not in self.kinds or self.counts["freeze"] > 0, "a file system is frozen"),
+            (chaos_split.Drill not in self.kinds or self.counts["drill"] > 0, "a drill is run"),
+            (not self.membership.has_witness or self.counts[chaos_witness.MARKED] > 0, "marks commit writes"),
+            (self.counts[chaos_firewall.RESUMED] >= len(set(self.kinds) & set(chaos_firewall.FIREWALL)),
+             "writes resume behind each firewall"),
+        ]
+        if self.rounds > 3 * len(self.kinds): # long enough for all
+            wanted += [(self.counts[kind.name] > 0, f"'{kind.name}' happens") for kind in self.kinds]
+            wanted += [(not self.counts["all lose power"] or self.counts["of them lost"] > 0, "writes get lost"),
+                       (not self.counts["failing disk"] or self.counts["ended with status 74"] > 0,
+                        "nodes exit on disk errors")]
+        for good, what in wanted:
+            if not good:
+                self.problem(f"this run proves nothing, it lacks: {what}")
+
+    def check(self):
+        self.linearizable()
+        self.revisions()
+        self.check_coverage()
+        if chaos_split.Drill in self.kinds and not self.problems:
+            chaos_split.supersede(self)
+
+
+def choose_log_keep(kinds, seed):
+    """The value for --log-keep. A small one forces frequent snapshots; 0 keeps the default, so joiners replay the
+    log."""
+    if not any(kind in chaos_members.SNAPSHOTS for kind in kinds):
+        return 0
+    rng = seeded(seed, "log-keep")
+    return rng.choice((50, 100, 300)) if len(kinds) < len(ALL) or rng.random() < 0.8 else 0
+
+
+def execute(nodes, seconds, seed, kinds=ALL, lying=False, keep=True, network=Proxy, options=None, machine=None,
+            witness=False, rate=0):
+    """Runs one chaos test and returns its problems."""
+    log_keep = choose_log_keep(kinds, seed)
+    if not log_keep:
+        kinds = tuple(kind for kind in kinds if kind not in chaos_members.SNAPSHOTS)
+    why_not = namespaces.Firewall.why_not() if network is namespaces.Namespaces else "they need --namespaces"
+    if why_not and set(kinds) & set(chaos_firewall.FIREWALL):
+        print(f"without the faults of a firewall: {why_not}")
+        kinds = tuple(kind for kind in kinds if kind not in chaos_firewall.FIREWALL) or (chaos_faults.OneLink,)
+    kinds += chaos_witness.WITNESS * witness
+    slots = nodes + witness + 2 if any(kind in chaos_members.MEMBERS + chaos_wipes.WIPES for kind in kinds) else nodes
+    options = chaos_options.draw(seed) if options is None else options
+    # Half a minute allows commits of 10 ms, five minutes of a second, and ten minutes the slowest machine.
+    # With a rate, the machine must be fast enough for it.
+    machine = machine or machines.draw(seeded(seed, "machine"), min((seconds / 300) ** 2, 1 / rate if rate else math.inf))
+    log_keep = math.ceil(log_keep / max(machine.request_scale, slowdown(rate)))
+    print(f"chaos: {nodes} nodes{' and a witness' * witness}, {seconds} s, seed {seed}, network: {network.kind}, "
+          f"log-keep: {log_keep}, options: {','.join(options) or 'none'}, {machine}", flush=True)
+    cluster = cluster_for(nodes, slots, log_keep, network, machine, witness)
+    if chaos_faults.Freeze in kinds and not cluster.use_volume():
+        print("SKIPPED: frozen file systems: a loop device cannot be mounted here")
+        kinds = tuple(kind for kind in kinds if kind is not chaos_faults.Freeze) or (chaos_faults.SlowDisk,)
+    with chaos_options.applied(cluster, options):
+        return execute_on(cluster, lambda cluster: Run(cluster, seconds, seed, kinds, log_keep > 0, lying, rate), keep)
+
+
+def cluster_for(nodes, slots, log_keep, network=Proxy, machine=None, witness=False):
+    flags = (f"--log-keep={log_keep}", *chaos_members.SNAPSHOT_FLAGS) if log_keep else ()
+    return ChaosCluster(nodes, "--log-level=info", *flags, *chaos_damage.FLAGS, network=network, slots=slots,
+                        machine=machine, witness=witness)
+
+
+def execute_on(cluster, new_run, keep=True):
+    with cluster:
+        run = new_run(cluster)
+        try:
+            if run.execute():
+                run.check()
+        except (AssertionError, OSError, http.client.HTTPException) as error:
+            run.check_processes()
+            run.problem(repr(error))
+        run.membership.over.set()
+        if run.problems and keep:
+            cluster.keep = True
+            cluster.print_logs()
+            print(f"FAILED: {len(cluster.nodes)} nodes, seed {run.seed}, kept in {cluster.directory}")
+            for problem in run.problems[:10]:
+                print("  " + problem)
+    return run.problems
+
+
+def named(text):
+    if not text:
+        return ALL
+    known = {kind.name: kind for kind in ALL}
+    unknown = [name for name in text.split(",") if name not in known]
+    if unknown:
+        sys.exit(f"no such fault: {unknown}; there are: {', '.join(known)}")
+    return tuple(known[name] for name in text.split(","))
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
+    parser.add_argument("--nodes", type=int, default=3)
+    parser.add_argument("--witness", action="store_true", help="adds a witness, and the faults of chaos_witness.py")
+    parser.add_argument("--rate", type=int, default=0, help="limits the answered requests a second, on average")
+    parser.add_argument("--seconds", type=int, default=30)
+    parser.add_argument("--seed", type=int, default=SEED)
+    parser.add_argument("--faults", default="", help="only these, by their names")
+    parser.add_argument("--options", type=chaos_options.named,
+                        help=f"instead of random ones: none, or some of {','.join(chaos_options.ALL)}")
+    parser.add_argument("--machine", type=machines.named,
+                        help="instead of a random one, for example flush_ms=200,round_trip_ms=280")
+    parser.add_argument("--lying-disks", action="store_true",
+                        help="flushes do nothing: with 'all lose power' the run must fail")
+    parser.add_argument("--namespaces", action="store_true",
+                        help="nodes in network namespaces instead of behind a proxy, and the faults of chaos_firewall.py")
+    options = parser.parse_args()
+    if options.witness and options.nodes not in (2, 4):
+        parser.error("--witness needs --nodes 2 or --nodes 4")
+    if options.namespaces:
+        why_not = namespaces.enter()
+        if why_not:
+            print(f"SKIPPED: no network namespaces here: {why_not}")
+            return 77
+    problems = execute(options.nodes, options.seconds, options.seed, named(options.faults),
+                    lying=options.lying_disks, options=options.options, machine=options.machine,
+                    witness=options.witness, rate=options.rate,
+                    network=namespaces.Namespaces if options.namespaces else Proxy)
+    return 1 if problems else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,43 @@
+#!/usr/bin/env python3
+"""Both client libraries after a fork: the child has its own connections, and the parent keeps the rest.
+
+HOLDFAST_FORKS: how often a process forks while its other threads are busy (10)."""
+import os
+import subprocess
+import sys
+import unittest
+
+from support.cluster import PATIENCE, PATIENT, PROGRAM, PYTHON_CLIENT, Cluster, main
+
+C = [os.path.join(os.environ.get("top_builddir", "."), "tests/client/forking-client")]
+PYTHON = [sys.executable, "-B", os.path.join(os.path.dirname(__file__), "forking_client.py")]
+
+
+class Fork(unittest.TestCase):
+    def run_scenarios(self, url, cacert, *runs):
+        for program, *scenarios in runs:
+            for scenario in scenarios:
+                with self.subTest(program=program[-1], scenario=scenario):
+                    ran = subprocess.run([*program, url, cacert, scenario], capture_output=True, text=True,
+                                         env=os.environ | {"PYTHONPATH": PYTHON_CLIENT}, timeout=300 * PATIENCE)
+                    self.assertEqual((ran.returncode, ran.stdout), (0, "passed\n"), ran.stderr)
+                    self.assertNotIn("AssertionError", ran.stderr)
+
+    def test_plain_connections_are_not_shared(self):
+        with Cluster(1, environment=PATIENT) as cluster:
+            self.run_scenarios(cluster.nodes[0].url, "", (C, "connections"), (PYTHON, "connections"))
+
+    def test_the_parent_keeps_its_tls_sessions_locks_and_watches(self):
+        cluster = Cluster(1, environment=PATIENT)
+        files = cluster.directory
+        for command in ["init"], ["issue", "node", "127.0.0.1"]:
+            subprocess.run([os.path.abspath(PROGRAM), "cert", *command], cwd=files, check=True, capture_output=True)
+        cluster.extra = f"--tls-key={files}/node.key", f"--tls-cert={files}/node.crt"
+        with cluster:
+            self.run_scenarios("https://" + cluster.nodes[0].http_addr, f"{files}/ca.crt",
+                               (C, "connections", "locks", "watches", "waiters", "threads"),
+                               (PYTHON, "connections", "locks", "watches", "event_loop", "threads"))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,163 @@
+/* test_batching.c - when the leader proposes writes: batches and expensive writes, in virtual
+ * time. */
+#include "src/node/requests/batching.h"
+#include "src/node/requests/write_cost.h"
+#include "tests/node/cluster.h"
+
+#include <check.h>
+#include <stdlib.h>
+
+enum { CLIENTS = 8, DISK_MS = 8 };
+
+static struct cluster *cluster_with_slow_disks(void)
+{
+    struct cluster *cluster = cluster_new(&(struct cluster_options){
+        .n = 3, .seed = 5, .delay_min_ms = 1, .delay_max_ms = 1, .disk_min_ms = DISK_MS, .disk_max_ms = DISK_MS });
+    ck_assert_int_ge(cluster_await_leader(cluster), 0);
+    cluster_run(cluster, 300);
+    return cluster;
+}
+
+/* The mean latency of clients that start at different times, and write again once they are answered. */
+static double latency_ms(struct cluster *cluster, uint32_t clients)
+{
+    enum { RUN_MS = 3000 };
+    static struct client_op ops[CLIENTS];
+    uint32_t leader = (uint32_t)cluster_leader(cluster), writes = 0;
+    for (uint32_t ms = 0; ms < RUN_MS; ms++) {
+        for (uint32_t i = 0; i < clients && i <= ms; i++) {
+            if (i < ms && !ops[i].done)
+                continue;
+            ck_assert_int_eq(ops[i].err, OK);
+            client_put(cluster, leader, &ops[i], "k", "v", 1000);
+            writes++;
+        }
+        cluster_run(cluster, 1);
+    }
+    for (uint32_t i = 0; i < clients; i++)
+        client_wait(&ops[i]);
+    return (double)RUN_MS * clients / writes;
+}
+
+START_TEST(closed_loop_clients_share_one_group_commit)
+{
+    struct cluster *cluster = cluster_with_slow_disks();
+    double alone = latency_ms(cluster, 1);
+    ck_assert_double_lt(alone, 1.5 * DISK_MS);
+    ck_assert_double_lt(latency_ms(cluster, CLIENTS), 1.1 * alone);
+    cluster_free(cluster);
+}
+END_TEST
+
+START_TEST(clients_that_stop_writing_delay_only_one_group_commit)
+{
+    struct cluster *cluster = cluster_with_slow_disks();
+    struct client_op op;
+    latency_ms(cluster, CLIENTS);
+    uint64_t began = cluster_now(cluster);
+    client_put(cluster, (uint32_t)cluster_leader(cluster), &op, "k", "v", 1000);
+    client_wait(&op);
+    ck_assert_int_eq(op.err, OK);
+    ck_assert_uint_le(cluster_now(cluster) - began, 2 * DISK_MS + 4);
+    cluster_free(cluster);
+}
+END_TEST
+
+/* Writes arrive at random, whatever became of earlier ones.  Returns their mean latency. */
+static double independent_latency_us(unsigned gap_us, bool may_wait)
+{
+    enum { COMMIT_US = 1000, STEP_US = 10 };
+    struct batching batching = { 0 };
+    uint64_t ready = 0, logging = 0, done_us = 0, writes = 0, total_us = 0;
+    unsigned seed = 1;
+    for (uint64_t now_us = 0; now_us < 20 * 1000 * 1000; now_us += STEP_US) {
+        if (now_us >= done_us)
+            logging = 0;
+        if ((unsigned)rand_r(&seed) % gap_us < STEP_US) {
+            writes++;
+            ready++;
+            batching_arrived(&batching, logging);
+        }
+        if (logging == 0 && ready > 0 && (!may_wait || !batching_wait(&batching, COMMIT_US, now_us))) {
+            batching_proposed(&batching, ready, COMMIT_US, now_us);
+            logging = ready;
+            ready = 0;
+            done_us = now_us + COMMIT_US;
+        }
+        total_us += (ready + logging) * STEP_US;
+    }
+    return (double)total_us / (double)writes;
+}
+
+START_TEST(independent_clients_are_hardly_delayed)
+{
+    for (unsigned gap_us = 20; gap_us < 20000; gap_us *= 2)
+        ck_assert_double_lt(independent_latency_us(gap_us, true), 1.02 * independent_latency_us(gap_us, false));
+}
+END_TEST
+
+/* Batches of two clients, the second of which is `late_us` behind.  Returns how often the leader waits. */
+static unsigned waits(struct batching *batching, unsigned batches, uint64_t gap_us, uint64_t late_us)
+{
+    unsigned n = 0;
+    while (batches-- > 0) {
+        uint64_t now_us = batching->batch_us + gap_us;
+        batching_arrived(batching, 0);
+        bool waited = batching_wait(batching, 1000, now_us);
+        batching_proposed(batching, 2, 1000, waited ? now_us + late_us : now_us);
+        n += waited;
+    }
+    return n;
+}
+
+START_TEST(the_batching_delay_adapts_to_a_changing_load)
+{
+    struct batching batching = { .expected = 2 };
+    ck_assert_uint_eq(waits(&batching, 10, 50000, 100), 0); /* too long after the last batch */
+    ck_assert_uint_eq(waits(&batching, 10, 1000, 100), 10);
+    ck_assert_uint_eq(waits(&batching, 2, 1000, 1000), 2); /* earlier gains pay for these */
+    ck_assert_uint_eq(waits(&batching, 10000, 1000, 100), 10000);
+    ck_assert_uint_lt(waits(&batching, 1000, 1000, 1000), 20);
+    ck_assert_uint_gt(waits(&batching, 1000, 1000, 100), 800);
+}
+END_TEST
+
+/* The next expensive write is waiting already, and an ordinary one comes every `gap_ms`. */
+static uint64_t pause_ms(uint64_t total_ms, uint64_t apply_ms, uint64_t gap_ms)
+{
+    const uint64_t ended_us = 1000 * total_ms;
+    struct cost_pause pause = { 0 };
+    uint64_t ms = 0;
+    cost_pause_begin(&pause, 0, ended_us - 1000 * apply_ms, ended_us);
+    for (; !cost_pause_is_over(&pause, ended_us, ended_us + 1000 * ms); ms++)
+        if (ms % gap_ms == 0)
+            pause.ordinary_us = ended_us + 1000 * ms;
+    return ms;
+}
+
+START_TEST(expensive_writes_are_throttled_more_under_load_up_to_a_limit)
+{
+    ck_assert_uint_eq(pause_ms(50, 20, 1000), 150);
+    ck_assert_uint_eq(pause_ms(50, 20, 5), 600);
+    ck_assert_uint_eq(pause_ms(100, 90, 5), 1000);
+    ck_assert_uint_eq(pause_ms(50, 1, 5), 150); /* a slow disk, not much work */
+}
+END_TEST
+
+int main(void)
+{
+    TCase *all = tcase_create("all");
+    tcase_set_timeout(all, 60);
+    tcase_add_test(all, closed_loop_clients_share_one_group_commit);
+    tcase_add_test(all, clients_that_stop_writing_delay_only_one_group_commit);
+    tcase_add_test(all, independent_clients_are_hardly_delayed);
+    tcase_add_test(all, the_batching_delay_adapts_to_a_changing_load);
+    tcase_add_test(all, expensive_writes_are_throttled_more_under_load_up_to_a_limit);
+    Suite *suite = suite_create("batching");
+    suite_add_tcase(suite, all);
+    SRunner *runner = srunner_create(suite);
+    srunner_run_all(runner, CK_ENV);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}

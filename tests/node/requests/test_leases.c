@@ -1,0 +1,330 @@
+/* test_leases.c - leases across changes of leadership; several nodes in one process. */
+#include "src/node/node_private.h"
+#include "tests/node/cluster.h"
+
+#include <check.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { LEASE = 7, TTL_MS = 2000 };
+
+static void granted(struct op *op)
+{
+    ck_assert_int_eq(op->err, OK);
+    op_clear(op);
+}
+
+static void refused(struct op *op)
+{
+    ck_assert_int_eq(op->err, ERR_NO_LEASE);
+    op_clear(op);
+}
+
+static bool has_no_leader(struct cluster *cluster, void *arg)
+{
+    (void)arg;
+    return cluster_leader(cluster) < 0;
+}
+
+/* The new term accepts keepalives again, so the old decision must not reach its log. */
+START_TEST(an_unproposed_lease_expiry_is_dropped_when_the_term_changes)
+{
+    struct cluster *cluster = cluster_new(&(struct cluster_options){
+        .n = 2, .seed = (uint64_t)_i, .delay_min_ms = 1, .delay_max_ms = 2, .disk_min_ms = 1,
+        .disk_max_ms = 2 });
+    cluster_run(cluster, 2000);
+    uint32_t leader = (uint32_t)cluster_await_leader(cluster);
+    struct node *node = cluster_node(cluster, leader);
+    const struct lease_info lease = { .id = LEASE, .ttl_ms = TTL_MS };
+    struct op grant = { .type = OP_WRITE, .deadline_ms = cluster_now(cluster) + TTL_MS,
+                        .write.command = command_encode_lease(&lease), .done = granted };
+    struct op keepalive = { .type = OP_KEEPALIVE, .deadline_ms = grant.deadline_ms, .keepalive.lease = LEASE, .done = granted };
+    node_submit(node, &grant);
+    cluster_run(cluster, 100);
+    node_submit(node, &keepalive); /* so the next term gives the lease its full time */
+    cluster_run(cluster, TTL_MS - 20);
+
+    /* The end waits behind this write, which also lets only this node win the next election. */
+    struct client_op put;
+    cluster_isolate(cluster, leader, true);
+    cluster_hold_disk(cluster, leader, true);
+    client_put(cluster, leader, &put, "k", "v", TTL_MS);
+    ck_assert(cluster_run_until(cluster, has_no_leader, NULL, TTL_MS));
+    cluster_hold_disk(cluster, leader, false);
+    cluster_isolate(cluster, leader, false);
+    ck_assert_int_eq(cluster_await_leader(cluster), (int)leader);
+
+    cluster_run(cluster, TTL_MS / 2);
+    ck_assert_ptr_nonnull(statemachine_lease(node_statemachine(node), LEASE));
+    cluster_run(cluster, TTL_MS);
+    ck_assert_ptr_null(statemachine_lease(node_statemachine(node), LEASE));
+    cluster_free(cluster);
+}
+END_TEST
+
+/* While commits stall the log becomes: expiry, grant of the same id, expiry once more. */
+START_TEST(a_repeated_expiry_spares_a_new_lease_with_the_same_id)
+{
+    struct cluster *cluster = cluster_new(&(struct cluster_options){ .n = 1, .seed = 1 });
+    cluster_run(cluster, 2000);
+    struct node *node = cluster_node(cluster, 0);
+    struct statemachine *sm = node_statemachine(node);
+    struct lease_info lease = { .id = LEASE, .ttl_ms = TTL_MS };
+    for (int i = 0; i < 4; i++) {
+        struct op op = { .type = OP_WRITE, .deadline_ms = cluster_now(cluster) + TTL_MS,
+                         .write.command = (i % 2 ? command_encode_expiry : command_encode_lease)(&lease),
+                         .done = i < 3 ? granted : refused };
+        node_submit(node, &op);
+        cluster_run(cluster, 100);
+        if (i == 0)
+            lease = statemachine_lease(sm, LEASE)->info;
+    }
+    ck_assert_ptr_nonnull(statemachine_lease(sm, LEASE));
+    cluster_free(cluster);
+}
+END_TEST
+
+static void note_done(struct op *op)
+{
+    op->user = op;
+}
+
+static void run_op(struct cluster *cluster, uint32_t node, struct op *op)
+{
+    op->deadline_ms = cluster_now(cluster) + TTL_MS;
+    op->done = note_done;
+    op->user = NULL;
+    node_submit(cluster_node(cluster, node), op);
+    while (op->user == NULL)
+        ck_assert(cluster_step(cluster, op->deadline_ms + TTL_MS));
+    ck_assert_int_eq(op->err, OK);
+}
+
+/* Lets the leader lead for this long, and replaces it. */
+static uint32_t lead_for(struct cluster *cluster, uint64_t ms)
+{
+    uint32_t leader = (uint32_t)cluster_await_leader(cluster);
+    cluster_run(cluster, ms);
+    cluster_crash(cluster, leader, 0);
+    cluster_restart(cluster, leader);
+    return (uint32_t)cluster_await_leader(cluster);
+}
+
+static bool has_lease(struct cluster *cluster, uint32_t node)
+{
+    run_op(cluster, node, &(struct op){ .type = OP_BARRIER });
+    return statemachine_lease(node_statemachine(cluster_node(cluster, node)), LEASE) != NULL;
+}
+
+/* It is renewed when most of its time has been counted, and abandoned after that. */
+START_TEST(a_lease_ends_neither_early_nor_late_if_no_leader_lasts_its_time_to_live)
+{
+    uint64_t tenure_ms = TTL_MS / (uint64_t)_i, led_ms = 0;
+    struct cluster *cluster = cluster_new(&(struct cluster_options){
+        .n = 3, .seed = (uint64_t)_i, .delay_min_ms = 1, .delay_max_ms = 2 });
+    struct op grant = { .type = OP_WRITE, .write.command = command_encode_lease(
+                            &(struct lease_info){ .id = LEASE, .ttl_ms = TTL_MS }) };
+    struct op keepalive = { .type = OP_KEEPALIVE, .keepalive.lease = LEASE };
+    cluster_run(cluster, 2000);
+    run_op(cluster, 0, &grant);
+    uint32_t leader = 0;
+    for (int i = 0; i < _i; i++)
+        leader = lead_for(cluster, tenure_ms);
+    run_op(cluster, leader, &keepalive);
+    for (leader = lead_for(cluster, 0); has_lease(cluster, leader); led_ms += tenure_ms) {
+        ck_assert_uint_lt(led_ms, 2 * TTL_MS);
+        leader = lead_for(cluster, tenure_ms);
+    }
+    ck_assert_uint_ge(led_ms, TTL_MS - tenure_ms / 2);
+    op_clear(&grant);
+    op_clear(&keepalive);
+    cluster_free(cluster);
+}
+END_TEST
+
+enum { LONG_TTL_MS = 30 * 1000 };
+
+static struct cluster *start_three(int seed)
+{
+    struct cluster *cluster = cluster_new(&(struct cluster_options){
+        .n = 3, .seed = (uint64_t)seed, .delay_min_ms = 1, .delay_max_ms = 2, .log_keep = 5 });
+    cluster_run(cluster, 2000);
+    return cluster;
+}
+
+static struct node *leading(struct cluster *cluster)
+{
+    return cluster_node(cluster, (uint32_t)cluster_await_leader(cluster));
+}
+
+static void commit(struct cluster *cluster, struct blob *command)
+{
+    struct op op = { .type = OP_WRITE, .write.command = command };
+    run_op(cluster, (uint32_t)cluster_await_leader(cluster), &op);
+    op_clear(&op);
+}
+
+static struct blob *put_with_ttl(uint64_t ttl_ms)
+{
+    return command_encode_program(&(struct kv_op){ KV_SET, .key = slice_text("k"), .lease = LEASE, .ttl_ms = ttl_ms }, 1);
+}
+
+static bool has_ended(struct cluster *cluster, void *arg)
+{
+    (void)arg;
+    return statemachine_lease(node_statemachine(leading(cluster)), LEASE) == NULL;
+}
+
+/* All nodes restart each time.  The grant comes at any point between two entries of the lease clock. */
+START_TEST(a_lease_that_is_never_renewed_ends_within_a_fifth_however_often_leaders_change)
+{
+    static const uint64_t tenures_ms[] = { 150, 700, 2900, 11000, 25000, 29900 };
+    struct cluster *cluster = start_three(_i);
+    commit(cluster, command_encode_lease(&(struct lease_info){ .id = LEASE + 1, .ttl_ms = 100 * LONG_TTL_MS }));
+    cluster_run(cluster, 7000 * (uint64_t)_i);
+    uint64_t sent_ms = cluster_now(cluster), leaderless_ms = 0;
+    commit(cluster, _i % 2 ? put_with_ttl(LONG_TTL_MS)
+                           : command_encode_lease(&(struct lease_info){ .id = LEASE, .ttl_ms = LONG_TTL_MS }));
+    while (!cluster_run_until(cluster, has_ended, NULL, tenures_ms[_i])) {
+        uint64_t crashed_ms = cluster_now(cluster);
+        ck_assert_uint_le(crashed_ms - sent_ms - leaderless_ms, LONG_TTL_MS * 6 / 5);
+        for (uint32_t i = 0; i < 3; i++) {
+            cluster_crash(cluster, i, 0);
+            cluster_restart(cluster, i);
+        }
+        has_lease(cluster, (uint32_t)cluster_await_leader(cluster));
+        leaderless_ms += cluster_now(cluster) - crashed_ms;
+    }
+    printf("with elections every %u ms, a ttl of 30 s lived %u ms, %u of them without a leader\n", (unsigned)tenures_ms[_i],
+           (unsigned)(cluster_now(cluster) - sent_ms), (unsigned)leaderless_ms);
+    ck_assert_uint_ge(cluster_now(cluster) - sent_ms, LONG_TTL_MS);
+    ck_assert_uint_le(cluster_now(cluster) - sent_ms - leaderless_ms, LONG_TTL_MS * 6 / 5);
+    cluster_free(cluster);
+}
+END_TEST
+
+START_TEST(a_leader_that_got_its_state_by_snapshot_continues_the_time)
+{
+    struct cluster *cluster = start_three(1);
+    uint32_t leader = (uint32_t)cluster_await_leader(cluster), next = (leader + 1) % 3;
+    struct client_op transfer;
+    cluster_crash(cluster, next, 0);
+    uint64_t sent_ms = cluster_now(cluster);
+    commit(cluster, put_with_ttl(LONG_TTL_MS));
+    for (int i = 0; i < 100; i++) {
+        commit(cluster, command_encode_backup_verified());
+        cluster_run(cluster, 200);
+    }
+    cluster_restart(cluster, next);
+    cluster_run(cluster, 5000);
+    ck_assert_uint_eq(cluster_node(cluster, next)->stats.snapshots_installed, 1);
+    client_transfer(cluster, leader, &transfer, cluster_id(cluster, next), 2000);
+    client_wait(&transfer);
+    ck_assert_int_eq(cluster_await_leader(cluster), (int)next);
+    ck_assert(cluster_run_until(cluster, has_ended, NULL, sent_ms + LONG_TTL_MS * 6 / 5 - cluster_now(cluster)));
+    ck_assert_uint_ge(cluster_now(cluster) - sent_ms, LONG_TTL_MS);
+    cluster_free(cluster);
+}
+END_TEST
+
+static uint64_t entries_during(struct cluster *cluster, uint64_t ms)
+{
+    raft_index before = statemachine_applied(node_statemachine(leading(cluster)));
+    cluster_run(cluster, ms);
+    return statemachine_applied(node_statemachine(leading(cluster))) - before;
+}
+
+START_TEST(the_lease_clock_costs_few_entries_and_none_without_silent_leases)
+{
+    enum { BATCHES = 10, KEYS = 1000 };
+    static struct kv_op puts[KEYS];
+    static char keys[KEYS][16];
+    struct cluster *cluster = start_three(1);
+    struct op keepalive = { .type = OP_KEEPALIVE, .keepalive.lease = LEASE };
+    commit(cluster, command_encode_lease(&(struct lease_info){ .id = LEASE, .ttl_ms = 10 * LONG_TTL_MS }));
+    run_op(cluster, 0, &keepalive);
+    ck_assert_uint_eq(entries_during(cluster, LONG_TTL_MS), 0);
+    for (uint64_t i = 0; i < BATCHES * KEYS; i++) {
+        snprintf(keys[i % KEYS], sizeof keys[0], "k%u", (unsigned)i);
+        puts[i % KEYS] = (struct kv_op){ KV_SET, .key = slice_text(keys[i % KEYS]), .lease = 100 + i, .ttl_ms = LONG_TTL_MS };
+        if ((i + 1) % KEYS == 0)
+            commit(cluster, command_encode_program(puts, KEYS));
+    }
+    ck_assert_uint_le(entries_during(cluster, LONG_TTL_MS - 1000), 25);
+    for (const struct lease *lease = statemachine_lease(node_statemachine(leading(cluster)), LEASE);
+         (lease = statemachine_next_lease(node_statemachine(leading(cluster)), lease->info.id)) != NULL;)
+        ck_assert(lease->renewal == LEASE_TIMED && lease->silent_since_ms < LONG_TTL_MS / 10);
+    commit(cluster, command_encode_program(&(struct kv_op){ KV_DELETE, SCOPE_PREFIX, .key = slice_text("k") }, 1));
+    commit(cluster, command_encode_end_lease(LEASE));
+    cluster_run(cluster, 5000);
+    ck_assert_uint_eq(entries_during(cluster, LONG_TTL_MS), 0);
+    op_clear(&keepalive);
+    cluster_free(cluster);
+}
+END_TEST
+
+/* Once at each node, so that results come both from the local state and from the leader. */
+START_TEST(results_stay_valid_after_later_requests_and_node_shutdown)
+{
+    struct cluster *cluster = cluster_new(&(struct cluster_options){
+        .n = 3, .seed = 1, .delay_min_ms = 1, .delay_max_ms = 2 });
+    cluster_run(cluster, 2000);
+    const struct kv_op steps[] = {
+        { .type = KV_SET, .key = slice_text("k"), .value = slice_text("first"), .lease = LEASE },
+        { .type = KV_GET, .key = slice_text("k") },
+    };
+    struct op ops[] = {
+        { .type = OP_WRITE,
+          .write.command = command_encode_lease(&(struct lease_info){ .id = LEASE, .ttl_ms = TTL_MS }) },
+        { .type = OP_WRITE, .write.command = command_encode_program(steps, 2) },
+        { .type = OP_KEEPALIVE, .keepalive = { .lease = LEASE, .query_only = true } },
+        { .type = OP_GET, .get.key = slice_text("k") },
+        { .type = OP_LEASE_GET, .lease.id = LEASE },
+        { .type = OP_INFO },
+    };
+    enum { OPS = sizeof ops / sizeof ops[0] };
+    for (int i = 0; i < OPS; i++)
+        run_op(cluster, (uint32_t)_i, &ops[i]);
+    for (int i = 1; i < OPS; i++) /* a resubmitted op releases its previous result */
+        run_op(cluster, (uint32_t)_i, &ops[i]);
+    struct client_op put;
+    client_put(cluster, (uint32_t)_i, &put, "k", "second", TTL_MS);
+    client_wait(&put);
+    cluster_free(cluster);
+
+    ck_assert_uint_eq(ops[0].write.result->results[0].lease_id, LEASE);
+    struct slice items = ops[1].write.result->results[1].value;
+    struct kv_item item;
+    ck_assert(kv_items_next(&items, &item) && slice_equal(item.value, slice_text("first")));
+    ck_assert_uint_eq(ops[2].keepalive.ttl_ms, TTL_MS);
+    ck_assert(ops[2].keepalive.remaining_ms > 0 && ops[2].keepalive.remaining_ms <= TTL_MS);
+    ck_assert(slice_equal(ops[3].get.item.value, slice_text("first")));
+    size_t at = 0;
+    ck_assert(kv_page_next(&ops[4].lease.keys.items, &at, &item) && slice_equal(item.key, slice_text("k")));
+    ck_assert(!kv_page_next(&ops[4].lease.keys.items, &at, &item));
+    ck_assert_uint_eq(ops[5].info.view->n, 3);
+    for (int i = 0; i < OPS; i++)
+        op_clear(&ops[i]);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("leases");
+    TCase *all = tcase_create("all");
+    tcase_set_timeout(all, 60);
+    tcase_add_loop_test(all, an_unproposed_lease_expiry_is_dropped_when_the_term_changes, 1, 6);
+    tcase_add_test(all, a_repeated_expiry_spares_a_new_lease_with_the_same_id);
+    tcase_add_loop_test(all, results_stay_valid_after_later_requests_and_node_shutdown, 0, 3);
+    tcase_add_loop_test(all, a_lease_ends_neither_early_nor_late_if_no_leader_lasts_its_time_to_live,
+                        2, 9);
+    tcase_add_loop_test(all, a_lease_that_is_never_renewed_ends_within_a_fifth_however_often_leaders_change, 0, 6);
+    tcase_add_test(all, a_leader_that_got_its_state_by_snapshot_continues_the_time);
+    tcase_add_test(all, the_lease_clock_costs_few_entries_and_none_without_silent_leases);
+    suite_add_tcase(suite, all);
+    SRunner *runner = srunner_create(suite);
+    srunner_run_all(runner, CK_NORMAL);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}

@@ -1,0 +1,185 @@
+#!/usr/bin/env bash
+# Builds the Debian packages and uses them in a fresh Debian: install, run, upgrade, remove, purge.
+#
+# tests/platforms/test_packages.sh FOLDER    FOLDER keeps the packages; needs root, five minutes and 3 GB
+set -eu
+top=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
+folder=$(mkdir -p "$1" && cd "$1" && pwd)
+version=$(sed -n 's/^AC_INIT(\[holdfast\], \[\([0-9.]*\)\].*/\1/p' "$top/configure.ac")
+root=$folder/root
+
+fail() {
+    echo "test_packages: $*" >&2
+    exit 1
+}
+
+build() {
+    rm -rf "$folder/holdfast-$version"
+    mkdir -p "$folder/holdfast-$version"
+    (cd "$top" && git ls-files -z | tar -c --null -T -) | tar -x -C "$folder/holdfast-$version"
+    (cd "$folder/holdfast-$version" && dpkg-buildpackage -us -uc -b) >"$folder/build.log" 2>&1 ||
+        fail "dpkg-buildpackage failed, see $folder/build.log"
+}
+
+check_packages() {
+    lintian --fail-on error,warning "$folder"/*.changes || fail "lintian complains"
+    local unit
+    for unit in "$top"/debian/holdfast.service "$top/debian/holdfast@.service" "$top"/debian/*-backup.service; do
+        systemd-analyze security --offline=true --threshold=20 "$unit" >"$folder/security.log" ||
+            fail "$(tail -n 1 "$folder/security.log")"
+    done
+}
+
+# In a network of its own, where the ports are free.
+inside() {
+    chroot "$root" /usr/bin/env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin DEBIAN_FRONTEND=noninteractive "$@"
+}
+
+install_packages() {
+    cp "$folder"/holdfast_*.deb "$folder"/libholdfast0_*.deb "$root/tmp/"
+    inside sh -c 'apt-get -q -y install --no-install-recommends --reinstall /tmp/*.deb' >"$folder/install.log" 2>&1 ||
+        fail "the packages cannot be installed, see $folder/install.log"
+}
+
+# serve USER DIR COMMAND...: runs a node in a network of its own; systemd does not run here.
+serve() {
+    local user=$1 dir=$2 tries=100
+    shift 2
+    inside install -d -o "$user" -m 0700 "$dir"
+    unshare --net -- sh -c 'ip link set lo up; exec "$@"' sh \
+        chroot --userspec="$user" "$root" /usr/bin/env -i PATH=/usr/bin "$@" 2>"$folder/node.log" &
+    node=$!
+    while [ $((tries -= 1)) -gt 0 ]; do
+        nsenter --net="/proc/$node/ns/net" chroot "$root" /usr/bin/holdfast status >"$folder/status" 2>&1 && return
+        sleep 0.1
+    done
+    fail "the node does not answer: $(cat "$folder/status" "$folder/node.log")"
+}
+
+service() {
+    local command
+    command=$(sed -n 's/^ExecStart=//p' "$root/lib/systemd/system/holdfast.service")
+    # shellcheck disable=SC2086 # the words of a command line
+    serve holdfast /var/lib/holdfast $command
+}
+
+# retry WHAT COMMAND...
+retry() {
+    local what=$1 deadline=$((SECONDS + 120))
+    shift
+    until "$@" >"$folder/status" 2>&1; do
+        [ "$SECONDS" -lt "$deadline" ] || fail "$what: $(cat "$folder/status")"
+        sleep 0.5
+    done
+}
+
+booted() {
+    local init
+    init=$(pgrep -P "$node" -x systemd) &&
+        nsenter -a -t "$init" env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin "$@"
+}
+
+# The fresh Debian with its own systemd and no network.
+under_systemd() {
+    local nspawn=(systemd-nspawn -q -D "$root" --private-network --register=no --keep-unit)
+    if ! "${nspawn[@]}" true </dev/null 2>"$folder/status"; then
+        echo "SKIPPED: systemd cannot boot here: $(tail -n 1 "$folder/status")"
+        return
+    fi
+    rm -r "$root/var/lib/holdfast"
+    cp "$folder"/holdfast_*.deb "$root/srv/holdfast.deb"
+    "${nspawn[@]}" --boot </dev/null >"$folder/node.log" 2>&1 &
+    node=$!
+    retry "systemd does not boot" booted systemctl is-active multi-user.target
+    booted apt-get -q -y install /srv/holdfast.deb >"$folder/install.log" 2>&1
+    retry "the installed service does not serve" booted holdfast put greeting hello
+    booted sh -ex >"$folder/systemd.log" 2>&1 <<'END' || fail "$(tail "$folder/systemd.log")"
+holdfast status
+curl -fsS localhost:8001/ui | grep '<title>Holdfast'
+pid=$(systemctl show -P MainPID holdfast)
+grep 'Seccomp:.2' "/proc/$pid/status"
+[ "$(stat -c %U "/proc/$pid")" = holdfast ]
+systemctl reload holdfast
+[ "$(systemctl is-enabled holdfast-backup.timer)" = disabled ]
+systemctl enable --now holdfast-backup.timer
+[ -n "$(systemctl show -P NextElapseUSecRealtime holdfast-backup.timer)" ]
+mkdir /run/systemd/system/holdfast-backup.timer.d
+printf '[Timer]\nOnActiveSec=1s\nAccuracySec=1s\nRandomizedDelaySec=0\n' >/run/systemd/system/holdfast-backup.timer.d/now.conf
+systemctl daemon-reload
+systemctl restart holdfast-backup.timer
+timeout 120 sh -c 'until [ -n "$(systemctl show -P ExecMainExitTimestamp holdfast-backup)" ]; do sleep 0.5; done'
+[ "$(systemctl show -P Result holdfast-backup)" = success ]
+(cd /var/lib/holdfast-backup && sha256sum -c holdfast-*.sha256)
+printf 'id = b\nhttp-addr = localhost:8002\nraft-addr = localhost:9002\n' >/etc/holdfast/b.conf
+echo 'join = localhost:9001' >>/etc/holdfast/b.conf
+timeout 120 systemctl start holdfast@b
+[ "$(curl -fsS --retry 9 'localhost:8002/kv/greeting?raw')" = hello ]
+apt-get -q -y install --reinstall /srv/holdfast.deb </dev/null
+[ "$(systemctl show -P MainPID holdfast)" != "$pid" ]
+[ "$(holdfast get greeting --timeout=60s)" = hello ]
+systemctl stop holdfast@b
+# One of two voters cannot serve.  Its start waits, but holds up neither the boot nor the other member.
+if timeout 10 systemctl restart holdfast; then exit 1; fi
+[ "$(systemctl show -P StatusText holdfast)" = "this node knows no leader" ]
+if systemctl show -P After multi-user.target | grep -w holdfast.service; then exit 1; fi
+timeout 120 systemctl start holdfast@b
+timeout 120 systemctl start holdfast
+systemctl stop holdfast@b
+END
+    # The guide's command that moves the data away.
+    booted sh -c "$(sed -n '/^    sudo systemctl stop/s/sudo //gp' "$top/docs/INSTALL.md")"
+    booted test -d /var/lib/holdfast/node1.retired || fail "docs/INSTALL.md does not move the data away"
+    retry "the service does not start afresh" booted holdfast put greeting again
+    stop
+}
+
+client() {
+    nsenter --net="/proc/$node/ns/net" chroot "$root" /usr/bin/holdfast "$@"
+}
+
+stop() {
+    kill "$node"
+    wait "$node" || fail "the node ended with status $?: $(tail -n 3 "$folder/node.log")"
+    node=
+}
+
+clean_up() {
+    set +e
+    [ -z "$node" ] || kill "$node"
+    umount "$root/proc" 2>/dev/null
+}
+
+node=
+trap clean_up EXIT
+build
+check_packages
+mirror=$(awk '/^deb /{for (i = 2; i <= NF; i++) if ($i ~ /^http/) {print $i; exit}} /^URIs:/{print $2; exit}' \
+    /etc/apt/sources.list /etc/apt/sources.list.d/* 2>/dev/null || true)
+[ -x "$folder/base/usr/bin/curl" ] || debootstrap --variant=minbase --include=systemd,dbus,curl \
+    bookworm "$folder/base" ${mirror:+"$mirror"} >"$folder/debootstrap.log"
+rm -rf --one-file-system "$root"
+cp -a "$folder/base" "$root"
+# The fixed libevent comes from the security archive: use what this machine uses.
+rm -f "$root/etc/apt/sources.list"
+cp -r /etc/apt/sources.list* /etc/apt/apt.conf.d "$root/etc/apt/"
+echo "127.0.0.1 localhost" >"$root/etc/hosts"
+mount -t proc proc "$root/proc"
+inside apt-get -q -y update >"$folder/install.log" 2>&1 || fail "apt-get update failed, see $folder/install.log"
+
+install_packages
+service
+client put greeting hello >/dev/null
+stop
+install_packages # an upgrade keeps the data and a configuration that was edited
+echo "# edited" >>"$root/etc/holdfast/holdfast.conf"
+install_packages
+grep -qx '# edited' "$root/etc/holdfast/holdfast.conf" || fail "an upgrade replaced the configuration"
+service
+[ "$(client get greeting)" = hello ] || fail "an upgrade lost the data"
+stop
+inside apt-get -q -y purge holdfast >"$folder/purge.log" 2>&1 || fail "purge failed, see $folder/purge.log"
+[ ! -e "$root/etc/holdfast" ] || fail "purge left /etc/holdfast"
+[ -d "$root/var/lib/holdfast/node1" ] || fail "purge removed the data, which only the operator may do"
+umount "$root/proc"
+under_systemd
+echo "test_packages: built, installed, served, upgraded and purged"

@@ -1,0 +1,209 @@
+/* test_incarnations.c - lost disks: all first members bootstrap a cluster together, the log records
+ * their incarnations, and replies from any other incarnation are ignored (B37).  The paper and the
+ * thesis assume that disks are never lost. */
+#include "tests/raft/raft_fixture.h"
+
+#include <stdlib.h>
+
+static struct fixture f;
+
+enum { INCARNATION = 100 }; /* server i has the incarnation INCARNATION + i, and OTHER + i after its disk was lost */
+enum { OTHER = 200 };
+
+static void begin(uint32_t voters)
+{
+    fixture_init(&f, voters, 0);
+    f.members.bootstrapping = true;
+    f.config.incarnation = INCARNATION + FIXTURE_SELF;
+    fixture_boot(&f, 0, 0, 0, NO_TERMS);
+}
+
+static void grant(raft_id from, raft_incarnation incarnation)
+{
+    struct raft_msg msg = { .type = RAFT_VOTE_REPLY, .from = from, .incarnation = incarnation, .term = f.u.term };
+    msg.vote_reply.granted = true;
+    msg.vote_reply.candidate = f.config.incarnation;
+    fixture_recv(&f, msg, NO_TERMS);
+}
+
+static void accept(raft_id from, raft_incarnation incarnation, raft_index match)
+{
+    struct raft_msg msg = { .type = RAFT_APPEND_REPLY, .from = from, .incarnation = incarnation, .term = f.u.term };
+    msg.append_reply.ok = true;
+    msg.append_reply.match = match;
+    fixture_recv(&f, msg, NO_TERMS);
+}
+
+/* Leads a cluster of three whose first entry is durable here. */
+static void lead(void)
+{
+    begin(3);
+    fixture_become_candidate(&f);
+    fixture_persist(&f);
+    grant(2, INCARNATION + 2);
+    grant(3, INCARNATION + 3);
+    ck_assert_int_eq(f.u.role, RAFT_LEADER);
+    fixture_persist(&f);
+}
+
+START_TEST(the_first_leader_needs_every_vote)
+{
+    begin(3);
+    fixture_become_candidate(&f);
+    fixture_persist(&f);
+    grant(2, INCARNATION + 2);
+    ck_assert_int_eq(f.u.role, RAFT_CANDIDATE);
+    grant(3, INCARNATION + 3);
+    ck_assert_int_eq(f.u.role, RAFT_LEADER);
+    fixture_fini(&f);
+}
+END_TEST
+
+START_TEST(the_first_entry_records_each_members_data_directory_id)
+{
+    begin(3);
+    fixture_become_candidate(&f);
+    fixture_persist(&f);
+    grant(2, INCARNATION + 2);
+    grant(3, INCARNATION + 3);
+    ck_assert_uint_ne(f.u.what & RAFT_SAVE_MEMBERS, 0);
+    ck_assert_uint_eq(f.u.save.first, 1);
+    const struct raft_members *members = raft_members(f.raft, NULL, NULL);
+    ck_assert(!members->bootstrapping);
+    for (uint32_t i = 0; i < 3; i++)
+        ck_assert_uint_eq(members->at[i].incarnation, INCARNATION + i + 1);
+    fixture_fini(&f);
+}
+END_TEST
+
+START_TEST(replies_from_a_recreated_data_directory_are_ignored)
+{
+    lead();
+    accept(2, OTHER + 2, 1);
+    ck_assert_uint_eq(f.u.commit, 0);
+    ck_assert_uint_eq(fixture_progress(&f, 2).match, 0);
+    accept(2, INCARNATION + 2, 1);
+    ck_assert_uint_eq(f.u.commit, 1);
+    fixture_fini(&f);
+}
+END_TEST
+
+START_TEST(a_server_that_lost_its_disk_never_campaigns)
+{
+    fixture_init(&f, 3, 0);
+    for (uint32_t i = 0; i < 3; i++)
+        f.members.at[i].incarnation = INCARNATION + i + 1;
+    f.config.incarnation = OTHER + FIXTURE_SELF;
+    fixture_boot(&f, 1, 0, 1, TERMS(1));
+    fixture_tick(&f, 500);
+    ck_assert_int_eq(f.u.role, RAFT_FOLLOWER);
+    ck_assert_uint_eq(f.u.n_msgs, 0);
+    fixture_fini(&f);
+}
+END_TEST
+
+/* The candidate may have led this very term, and have lost its disk since. */
+START_TEST(a_vote_is_not_repeated_during_bootstrap)
+{
+    begin(3);
+    fixture_vote(&f, 2, 1, 0, 0);
+    ck_assert(fixture_sent(&f, RAFT_VOTE_REPLY, 2)->vote_reply.granted);
+    fixture_vote(&f, 2, 1, 0, 0);
+    ck_assert(!fixture_sent(&f, RAFT_VOTE_REPLY, 2)->vote_reply.granted);
+    fixture_vote(&f, 2, 2, 0, 0);
+    ck_assert(fixture_sent(&f, RAFT_VOTE_REPLY, 2)->vote_reply.granted);
+    fixture_fini(&f);
+}
+END_TEST
+
+START_TEST(a_vote_counts_only_for_the_data_directory_that_requested_it)
+{
+    begin(2);
+    struct raft_msg msg = { .type = RAFT_VOTE, .from = 2, .incarnation = INCARNATION + 2, .term = 1 };
+    fixture_recv(&f, msg, NO_TERMS);
+    ck_assert_uint_eq(fixture_sent(&f, RAFT_VOTE_REPLY, 2)->vote_reply.candidate, INCARNATION + 2);
+
+    fixture_tick(&f, 500);
+    grant(FIXTURE_SELF, INCARNATION + FIXTURE_SELF);
+    msg = (struct raft_msg){ .type = RAFT_VOTE_REPLY, .from = 2, .incarnation = INCARNATION + 2, .term = 2 };
+    msg.vote_reply.granted = true;
+    msg.vote_reply.candidate = OTHER + FIXTURE_SELF;
+    fixture_recv(&f, msg, NO_TERMS);
+    ck_assert_int_eq(f.u.role, RAFT_CANDIDATE);
+    msg.vote_reply.candidate = INCARNATION + FIXTURE_SELF;
+    fixture_recv(&f, msg, NO_TERMS);
+    ck_assert_int_eq(f.u.role, RAFT_LEADER);
+    fixture_fini(&f);
+}
+END_TEST
+
+START_TEST(a_new_voter_must_have_replied_first)
+{
+    lead();
+    accept(2, INCARNATION + 2, 1);
+    ck_assert_uint_eq(f.u.commit, 1);
+    struct raft_members wanted = *raft_members(f.raft, NULL, NULL);
+    struct raft_event event = { .type = RAFT_CHANGE, .change.members = &wanted };
+    wanted.at[wanted.n++] = (struct raft_member){ .id = 4 };
+    ck_assert_int_eq(fixture_step(&f, event), RAFT_OK);
+    fixture_persist(&f);
+    accept(2, INCARNATION + 2, 2);
+    wanted.at[3].voter = true;
+    ck_assert_int_eq(fixture_step(&f, event), RAFT_BUSY);
+    accept(4, INCARNATION + 4, 2);
+    ck_assert_int_eq(fixture_step(&f, event), RAFT_OK);
+    ck_assert_uint_eq(raft_members(f.raft, NULL, NULL)->at[3].incarnation, INCARNATION + 4);
+    fixture_fini(&f);
+}
+END_TEST
+
+START_TEST(the_cluster_version_rises_in_one_entry_and_never_falls)
+{
+    lead();
+    accept(2, INCARNATION + 2, 1);
+    struct raft_members wanted = *raft_members(f.raft, NULL, NULL);
+    struct raft_event event = { .type = RAFT_CHANGE, .change.members = &wanted };
+    wanted.version = 2;
+    ck_assert_int_eq(fixture_step(&f, event), RAFT_OK);
+    ck_assert(!raft_members(f.raft, NULL, NULL)->joint);
+    ck_assert_uint_eq(raft_members(f.raft, NULL, NULL)->version, 2);
+    fixture_persist(&f);
+    accept(2, INCARNATION + 2, 2);
+    wanted.version = 1;
+    ck_assert_int_eq(fixture_step(&f, event), RAFT_INVALID);
+    fixture_fini(&f);
+}
+END_TEST
+
+START_TEST(progress_is_reset_for_a_learner_with_a_new_disk)
+{
+    lead();
+    accept(2, INCARNATION + 2, 1);
+    struct raft_members wanted = *raft_members(f.raft, NULL, NULL);
+    struct raft_event event = { .type = RAFT_CHANGE, .change.members = &wanted };
+    wanted.at[wanted.n++] = (struct raft_member){ .id = 4 };
+    fixture_step(&f, event);
+    accept(4, INCARNATION + 4, 2);
+    ck_assert_uint_eq(fixture_progress(&f, 4).match, 2);
+    struct raft_msg msg = { .type = RAFT_HEARTBEAT_REPLY, .from = 4, .incarnation = OTHER + 4, .term = f.u.term };
+    fixture_recv(&f, msg, NO_TERMS);
+    ck_assert_uint_eq(fixture_progress(&f, 4).match, 0);
+    fixture_fini(&f);
+}
+END_TEST
+
+int main(void)
+{
+    const struct TTest *const tests[] = {
+        the_first_leader_needs_every_vote,
+        the_first_entry_records_each_members_data_directory_id,
+        replies_from_a_recreated_data_directory_are_ignored,
+        a_server_that_lost_its_disk_never_campaigns,
+        a_vote_is_not_repeated_during_bootstrap,
+        a_vote_counts_only_for_the_data_directory_that_requested_it,
+        a_new_voter_must_have_replied_first,
+        the_cluster_version_rises_in_one_entry_and_never_falls,
+        progress_is_reset_for_a_learner_with_a_new_disk
+    };
+    return fixture_main("raft, identity", tests, sizeof tests / sizeof tests[0]);
+}

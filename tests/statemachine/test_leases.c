@@ -1,0 +1,395 @@
+/* test_leases.c - leases as part of the replicated state: what is bound to them, what frees it, and that a
+ * crash and a replay lead to the same. */
+#include "src/storage/memory/memory_disk.h"
+#include "statemachine_fixture.h"
+
+static const struct command_result *grant(struct machine *m, uint64_t id)
+{
+    return machine_apply(m, command_encode_lease(&(struct lease_info){ .id = id, .ttl_ms = 5000 }));
+}
+
+static const struct command_result *end(struct machine *m, uint64_t id)
+{
+    return machine_apply(m, command_encode_end_lease(id));
+}
+
+static struct kv_op bound(struct kv_op op, uint64_t lease, uint64_t ttl_ms)
+{
+    op.lease = lease;
+    op.ttl_ms = ttl_ms;
+    return op;
+}
+
+static enum err run(struct machine *m, const struct kv_op *ops, uint32_t n)
+{
+    return machine_apply(m, batch_of(ops, n))->err;
+}
+
+static enum err attach(struct machine *m, const char *key, uint64_t lease, uint64_t ttl_ms)
+{
+    struct kv_op op = bound(op_set(key, "1"), lease, ttl_ms);
+    return run(m, &op, 1);
+}
+
+static uint64_t n_keys(struct machine *m, uint64_t id)
+{
+    const struct lease *lease = statemachine_lease(m->sm, id);
+    return lease != NULL ? lease->n_keys : UINT64_MAX;
+}
+
+START_TEST(a_lease_and_its_keys_are_deleted_in_one_revision)
+{
+    struct machine m;
+    machine_init(&m);
+    set(&m, "other", "1");
+    ck_assert_int_eq(grant(&m, 7)->err, OK);
+    ck_assert_int_eq(attach(&m, "a", 7, 0), OK);
+    ck_assert_int_eq(attach(&m, "b", 7, 0), OK);
+    ck_assert_uint_eq(item_of(&m, "a").lease, 7);
+    ck_assert_uint_eq(n_keys(&m, 7), 2);
+    expect_verified(&m);
+    uint64_t revision = statemachine_revision(m.sm);
+    ck_assert_int_eq(end(&m, 7)->err, OK);
+    ck_assert_uint_eq(statemachine_revision(m.sm), revision + 1);
+
+    ck_assert_uint_eq(m.result.results[0].deleted, 2);
+    ck_assert_str_eq(value_at(&m, kv_view_at(revision), "b"), "1");
+    ck_assert_ptr_null(value_of(&m, "a"));
+    ck_assert_ptr_null(value_of(&m, "b"));
+    ck_assert_str_eq(value_of(&m, "other"), "1");
+    ck_assert_uint_eq(statemachine_keys(m.sm), 1);
+    ck_assert_ptr_null(statemachine_lease(m.sm, 7));
+    ck_assert_int_eq(end(&m, 7)->err, ERR_NO_LEASE);
+    ck_assert_int_eq(attach(&m, "a", 7, 0), ERR_NO_LEASE);
+    expect_verified(&m);
+    machine_fini(&m);
+}
+END_TEST
+
+START_TEST(a_plain_put_detaches_a_key_from_its_lease_and_an_increment_does_not)
+{
+    struct machine m;
+    machine_init(&m);
+    grant(&m, 7);
+    attach(&m, "a", 7, 0);
+    attach(&m, "n", 7, 0);
+    attach(&m, "gone", 7, 0);
+    const struct kv_op add = { .type = KV_ADD, .key = slice_text("n"), .number = 4 };
+    ck_assert_int_eq(run(&m, &add, 1), OK);
+    set(&m, "a", "2");
+    apply_one(&m, op_delete("gone"));
+    ck_assert_uint_eq(n_keys(&m, 7), 1);
+    ck_assert_uint_eq(item_of(&m, "a").lease, 0);
+    ck_assert_uint_eq(item_of(&m, "n").lease, 7);
+    ck_assert_int_eq(end(&m, 7)->err, OK);
+    ck_assert_str_eq(value_of(&m, "a"), "2");
+    ck_assert_ptr_null(value_of(&m, "n"));
+    expect_verified(&m);
+    machine_fini(&m);
+}
+END_TEST
+
+/* The end of its first time, proposed before the second PUT was applied, must not take the key away. */
+START_TEST(each_put_with_a_ttl_creates_a_new_lease)
+{
+    struct machine m;
+    machine_init(&m);
+    ck_assert_int_eq(attach(&m, "a", 21, 5000), OK);
+    ck_assert_int_eq(attach(&m, "a", 22, 5000), OK);
+    ck_assert_ptr_null(statemachine_lease(m.sm, 21));
+    ck_assert_int_eq(end(&m, 21)->err, ERR_NO_LEASE);
+    ck_assert_str_eq(value_of(&m, "a"), "1");
+    ck_assert_int_eq(attach(&m, "b", 22, 0), ERR_NO_LEASE); /* it is for `a` alone */
+    apply_one(&m, op_delete_prefix(""));
+    ck_assert_ptr_null(statemachine_lease(m.sm, 22));
+    expect_verified(&m);
+    machine_fini(&m);
+}
+END_TEST
+
+static struct kv_op touch(const char *key, uint64_t ttl_ms)
+{
+    return (struct kv_op){ KV_TOUCH, .key = slice_text(key), .ttl_ms = ttl_ms };
+}
+
+static struct blob *expiry_of(struct machine *m, uint64_t id)
+{
+    raft_index granted = lease_grant_index(statemachine_lease(m->sm, id));
+    return command_encode_expiry(&(struct lease_info){ .id = id, .granted = granted });
+}
+
+START_TEST(an_expiry_that_was_proposed_before_a_touch_fails)
+{
+    struct machine m;
+    machine_init(&m);
+    attach(&m, "a", 21, 5000);
+    struct blob *expiry = expiry_of(&m, 21);
+    ck_assert_int_eq(machine_apply(&m, program_of(touch("a", 9000)))->err, OK);
+    ck_assert_int_eq(machine_apply(&m, expiry)->err, ERR_NO_LEASE);
+    ck_assert_int_eq(machine_apply(&m, expiry_of(&m, 21))->err, OK);
+    ck_assert_ptr_null(value_of(&m, "a"));
+    machine_fini(&m);
+}
+END_TEST
+
+/* An expensive grant can overtake an entry of the lease clock, whose period ended before it. */
+START_TEST(a_new_lease_is_timed_only_after_its_grant)
+{
+    struct machine m;
+    machine_init(&m);
+    grant(&m, 7);
+    raft_index last = statemachine_applied(m.sm);
+    grant(&m, 8);
+    machine_apply(&m, command_encode_lease_time(100, last));
+    machine_apply(&m, command_encode_lease_time(200, last + 1));
+    machine_flush(&m);
+    machine_crash(&m, 1);
+    ck_assert_uint_eq(statemachine_lease(m.sm, 7)->silent_since_ms, 100);
+    ck_assert_uint_eq(statemachine_lease(m.sm, 8)->silent_since_ms, 300);
+    machine_apply(&m, command_encode_jump(0)); /* the lost cluster may have renewed them */
+    ck_assert_uint_eq(statemachine_silent_ttl_ms(m.sm, statemachine_applied_term(m.sm)), UINT64_MAX);
+    expect_verified(&m);
+    machine_fini(&m);
+}
+END_TEST
+
+START_TEST(a_failed_transaction_attaches_and_detaches_no_key)
+{
+    struct machine m;
+    machine_init(&m);
+    grant(&m, 7);
+    attach(&m, "a", 7, 0);
+    const struct kv_op ops[] = { bound(op_set("new", "1"), 7, 0), op_delete("a"), bound(op_set("t", "1"), 31, 5000),
+                                 bound(op_set("x", "1"), 99, 0) };
+    uint64_t digest = statemachine_digest(m.sm);
+    ck_assert_int_eq(run(&m, ops, 4), ERR_NO_LEASE);
+    ck_assert_uint_eq(m.result.failed_op, 3);
+    ck_assert_uint_eq(statemachine_digest(m.sm), digest);
+    ck_assert_uint_eq(n_keys(&m, 7), 1);
+    ck_assert_ptr_null(statemachine_lease(m.sm, 31));
+    ck_assert_int_eq(run(&m, ops, 3), OK);
+    ck_assert_uint_eq(n_keys(&m, 7), 1);
+    ck_assert_uint_eq(n_keys(&m, 31), 1);
+    expect_verified(&m);
+    machine_fini(&m);
+}
+END_TEST
+
+START_TEST(a_crash_forgets_no_key_of_a_lease)
+{
+    for (size_t kept = 0; kept < 4; kept++) {
+        struct machine m;
+        machine_init(&m);
+        grant(&m, 7);
+        attach(&m, "a", 7, 0);
+        attach(&m, "b", 7, 0);
+        machine_flush(&m);
+        attach(&m, "t", 41, 5000);
+        set(&m, "a", "stays");
+        machine_flush(&m);
+        attach(&m, "c", 7, 0);
+        grant(&m, 8);
+        machine_flush(&m);
+        end(&m, 41);
+        end(&m, 8);
+        uint64_t digest = statemachine_digest(m.sm);
+        machine_crash(&m, kept);
+        expect_verified(&m);
+        machine_replay(&m);
+        ck_assert_uint_eq(statemachine_digest(m.sm), digest);
+        ck_assert_uint_eq(n_keys(&m, 7), 2);
+        ck_assert_ptr_null(statemachine_lease(m.sm, 8));
+        ck_assert_int_eq(end(&m, 7)->err, OK);
+        ck_assert_uint_eq(statemachine_keys(m.sm), 1);
+        ck_assert_str_eq(value_of(&m, "a"), "stays");
+        expect_verified(&m);
+        machine_fini(&m);
+    }
+}
+END_TEST
+
+START_TEST(a_lease_has_any_number_of_keys_of_any_size)
+{
+    struct machine m;
+    enum { KEYS = 5000 };
+    machine_init(&m);
+    grant(&m, 7);
+    apply_to_many(&m, bound(op_set("", "1"), 7, 0), "k", KEYS);
+    machine_flush(&m);
+    machine_crash(&m, 0);
+    ck_assert_uint_eq(n_keys(&m, 7), KEYS);
+    uint64_t listed = 0;
+    struct blob *after = blob_new(0);
+    for (bool more = true; more;) {
+        struct list_result page = { 0 };
+        while (!page.complete)
+            ck_assert_int_eq(
+                statemachine_lease_keys(m.sm, 7, blob_slice(after), &page, &(uint64_t){ 99 }), OK);
+        listed += page.n;
+        more = page.more;
+        blob_unref(after);
+        after = more ? blob_ref(page.last) : NULL;
+        list_result_clear(&page);
+    }
+    ck_assert_uint_eq(listed, KEYS);
+    uint64_t revision = statemachine_revision(m.sm);
+    m.part = 1000;
+    m.between = machine_flush_if_needed;
+    ck_assert_uint_eq(end(&m, 7)->results[0].deleted, KEYS);
+    ck_assert_uint_eq(statemachine_revision(m.sm), revision + 1);
+    ck_assert_uint_eq(statemachine_keys(m.sm), 0);
+
+    char longest[KEY_SIZE_MAX + 1] = "";
+    memset(longest, 'k', KEY_SIZE_MAX);
+    ck_assert_int_eq(attach(&m, longest, 52, 5000), OK);
+    machine_flush(&m);
+    machine_crash(&m, 1);
+    ck_assert_uint_eq(n_keys(&m, 52), 1);
+    machine_fini(&m);
+}
+END_TEST
+
+/* As a snapshot of a hostile member might hold it. */
+START_TEST(inconsistent_lease_rows_cause_no_crash)
+{
+    for (int missing = 0; missing < 2; missing++) {
+        struct machine m;
+        machine_init(&m);
+        grant(&m, 7);
+        attach(&m, "a", 7, 0);
+        attach(&m, "b", 7, 0);
+        machine_flush(&m);
+        enum state_table table = missing == 0 ? TABLE_LEASE_KEYS : TABLE_KEYS;
+        memory_table_delete(m.disk, table, memory_table_first(&m.disk->tables[table])->key);
+        machine_crash(&m, 1);
+        ck_assert_int_eq(statemachine_verify(m.sm), ERR_CORRUPT);
+        apply_one(&m, op_delete("a"));
+        attach(&m, "a", 7, 0);
+        ck_assert_int_eq(end(&m, 7)->err, OK);
+        ck_assert_ptr_null(statemachine_lease(m.sm, 7));
+        machine_fini(&m);
+    }
+}
+END_TEST
+
+/* The token `id` may write what begins with `prefix`. */
+static void make_token(struct machine *m, uint64_t id, const char *name, const char *prefix)
+{
+    struct auth_role role = { .name = slice_text(name), .n = 1,
+                              .permissions = { { .scope = GRANT_PREFIX, .access = ACCESS_WRITE, .key = slice_text(prefix) } } };
+    struct auth_token token = { .id = id, .name = slice_text(name), .n_roles = 1, .roles = { slice_text(name) } };
+    memset(token.digest, 7, sizeof token.digest);
+    ck_assert_int_eq(machine_apply(m, command_encode_role(&role))->err, OK);
+    ck_assert_int_eq(machine_apply(m, command_encode_token(&token))->err, OK);
+}
+
+static enum err as(struct machine *m, uint64_t token, struct blob *command)
+{
+    struct blob *as_token = command_encode_as_user(token, 0, blob_slice(command));
+    blob_unref(command);
+    return machine_apply(m, as_token)->err;
+}
+
+static enum err bind_as(struct machine *m, uint64_t token, const char *key)
+{
+    const struct kv_op op = bound(op_set(key, "1"), 7, 0);
+    return as(m, token, batch_of(&op, 1));
+}
+
+START_TEST(a_lease_is_used_with_write_access_to_all_its_keys)
+{
+    struct machine m;
+    machine_init(&m);
+    make_token(&m, 1, "one", "one/");
+    make_token(&m, 2, "all", "");
+    make_token(&m, 3, "two", "two/");
+    struct lease_info lease = { .id = 7, .ttl_ms = 5000, .owner = 2 };
+    ck_assert_int_eq(as(&m, 3, command_encode_lease(&lease)), OK);
+    ck_assert_uint_eq(statemachine_lease(m.sm, 7)->info.owner, 3);
+    ck_assert_int_eq(bind_as(&m, 1, "b"), ERR_FORBIDDEN);
+    ck_assert_int_eq(bind_as(&m, 1, "one/a"), OK);
+    ck_assert_int_eq(bind_as(&m, 3, "two/a"), ERR_FORBIDDEN);
+    ck_assert_int_eq(as(&m, 3, command_encode_end_lease(7)), ERR_FORBIDDEN);
+    ck_assert_int_eq(bind_as(&m, 2, "one0"), OK);
+    ck_assert_int_eq(bind_as(&m, 1, "one/b"), ERR_FORBIDDEN);
+    ck_assert_int_eq(as(&m, 1, command_encode_end_lease(7)), ERR_FORBIDDEN);
+    ck_assert_uint_eq(statemachine_keys(m.sm), 2);
+    set(&m, "one0", "without a lease");
+    ck_assert_int_eq(as(&m, 1, command_encode_end_lease(7)), OK);
+    ck_assert_uint_eq(statemachine_keys(m.sm), 1);
+    expect_verified(&m);
+    machine_fini(&m);
+}
+END_TEST
+
+/* Every set of these keys against a role with gaps, while the keys move from memory to the store. */
+START_TEST(a_lease_is_authorized_exactly_as_its_keys_are)
+{
+    static char longest[KEY_SIZE_MAX + 1], next[KEY_SIZE_MAX + 1];
+    memset(longest, 'l', KEY_SIZE_MAX);
+    memset(next, 'l', KEY_SIZE_MAX);
+    next[KEY_SIZE_MAX - 1] = 'm';
+    const char *const keys[] = { "b/1", "b/2", "d", longest, "z", "a", "b0", "d1", next };
+    enum { ALLOWED = 5, KEYS = sizeof keys / sizeof keys[0] };
+    const struct auth_role role = { slice_text("gaps"), 4, {
+        { GRANT_PREFIX, ACCESS_WRITE, .key = slice_text("b/") },
+        { GRANT_KEY, ACCESS_WRITE, .key = slice_text("d") },
+        { GRANT_KEY, ACCESS_WRITE, .key = slice_text(longest) },
+        { GRANT_RANGE, ACCESS_WRITE, .key = slice_text("x") } } };
+    struct machine m;
+    machine_init(&m);
+    make_token(&m, 1, "gaps", "");
+    ck_assert_int_eq(machine_apply(&m, command_encode_role(&role))->err, OK);
+    ck_assert_int_eq(as(&m, 1, command_encode_lease(&(struct lease_info){ .id = 7, .ttl_ms = 5000 })), OK);
+    for (unsigned step = 1, chosen = 0; step < 1u << KEYS; step++) { /* a Gray code */
+        unsigned i = (unsigned)__builtin_ctz(step);
+        uint64_t work = 0;
+        chosen ^= 1u << i;
+        const struct kv_op op = bound(op_set(keys[i], "1"), (chosen >> i & 1) != 0 ? 7 : 0, 0);
+        ck_assert_int_eq(run(&m, &op, 1), OK);
+        if (step % 3 == 0)
+            machine_flush(&m);
+        ck_assert_int_eq(statemachine_authorize_lease(m.sm, 7, 1, ACCESS_WRITE, &work),
+                         chosen >> ALLOWED == 0 ? OK : ERR_FORBIDDEN);
+    }
+    machine_fini(&m);
+}
+END_TEST
+
+START_TEST(authorizing_a_lease_costs_no_more_with_more_keys)
+{
+    uint64_t work[2] = { WORK_SLICE, WORK_SLICE };
+    struct machine m;
+    char key[16];
+    machine_init(&m);
+    make_token(&m, 1, "one", "one/");
+    ck_assert_int_eq(as(&m, 1, command_encode_lease(&(struct lease_info){ .id = 7, .ttl_ms = 5000 })), OK);
+    for (int i = 0; i < 500; i++) {
+        snprintf(key, sizeof key, "one/%d", i);
+        ck_assert_int_eq(bind_as(&m, 1, key), OK);
+        if (i == 0 || i == 499)
+            ck_assert_int_eq(statemachine_authorize_lease(m.sm, 7, 1, ACCESS_READ, &work[i > 0]), OK);
+    }
+    ck_assert_uint_eq(work[0], work[1]);
+    machine_fini(&m);
+}
+END_TEST
+
+int main(void)
+{
+    const TTest *const tests[] = {
+        a_lease_and_its_keys_are_deleted_in_one_revision,
+        a_plain_put_detaches_a_key_from_its_lease_and_an_increment_does_not,
+        each_put_with_a_ttl_creates_a_new_lease,
+        an_expiry_that_was_proposed_before_a_touch_fails,
+        a_new_lease_is_timed_only_after_its_grant,
+        a_failed_transaction_attaches_and_detaches_no_key,
+        a_crash_forgets_no_key_of_a_lease,
+        a_lease_has_any_number_of_keys_of_any_size,
+        inconsistent_lease_rows_cause_no_crash,
+        a_lease_is_used_with_write_access_to_all_its_keys,
+        a_lease_is_authorized_exactly_as_its_keys_are,
+        authorizing_a_lease_costs_no_more_with_more_keys,
+    };
+    return run_tests("leases", tests, sizeof tests / sizeof tests[0], 30);
+}

@@ -1,0 +1,480 @@
+"""Starts, stops and queries clusters of real holdfast processes.
+
+    with Cluster(3) as cluster:
+        leader = cluster.wait_leader()
+        leader.put("key", b"value")
+        leader.kill()
+
+Cluster(2, witness=True) has a third member, `cluster.witness`.  It is the last of `nodes`, and not in `data_nodes()`.
+Each cluster has a temporary directory, which is kept and printed if the test fails.
+"""
+import http.client
+import json
+import os
+import random
+import re
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+import unittest
+import urllib.parse
+import zlib
+
+from support.volume import Volume
+
+TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "../.."))
+PYTHON_CLIENT = os.path.join(TOP, "clients", "python")
+sys.path.insert(0, PYTHON_CLIENT)
+import holdfast  # pylint: disable=wrong-import-position
+
+PROGRAM = os.environ.get("HOLDFAST", os.path.join(os.environ.get("top_builddir", "."), "holdfast"))
+SEED = int(os.environ.get("HOLDFAST_SEED", random.randrange(1 << 32)))
+# A test fails if a node's log matches this.
+BUG = re.compile(r"assertion failed|Sanitizer|runtime error:|Segmentation fault")
+# Multiplies all timeouts, for sanitizers, valgrind and busy machines.
+PATIENCE = float(os.environ.get("HOLDFAST_PATIENCE", "1"))
+
+# Half of the tests have HTTP threads, as nodes on larger machines do.  The name of the test decides, not this machine.
+os.environ.setdefault("HOLDFAST_HTTP_THREADS", str(zlib.crc32(os.path.basename(sys.argv[0]).encode()) % 2 * 2))
+
+# A process that waits for a CPU for longer than the default election timeout must not cause an election.
+if PATIENCE > 1:
+    os.environ.setdefault("HOLDFAST_ELECTION_TIMEOUT", f"{150 * PATIENCE:.0f}-{300 * PATIENCE:.0f}ms")
+    os.environ.setdefault("HOLDFAST_HEARTBEAT_INTERVAL", f"{50 * PATIENCE:.0f}ms")
+# The environment for tests that cause few elections, or ride them out.
+STABLE_LEADER = {"HOLDFAST_ELECTION_TIMEOUT": f"{600 * PATIENCE:.0f}-{1000 * PATIENCE:.0f}ms"}
+# For tests that count on the leader to stay and on each request to succeed, even if a process or a disk stalls for
+# seconds.  Each election among several nodes takes three seconds, also the first.
+PATIENT = {"HOLDFAST_ELECTION_TIMEOUT": f"{max(3000, 600 * PATIENCE):.0f}-{max(4000, 1000 * PATIENCE):.0f}ms",
+           "HOLDFAST_TIMEOUT": "30s"}
+
+
+def env_int(name, default):
+    """An integer parameter of a test, from the environment."""
+    return int(os.environ.get(name, default))
+
+
+def wait_for(what, condition, seconds=20.0, every=0.02):
+    """The condition's first true value; fails with `what` after the deadline."""
+    deadline = time.monotonic() + seconds * PATIENCE
+    while True:
+        value = condition()
+        if value:
+            return value
+        if time.monotonic() > deadline:
+            raise AssertionError(f"within {seconds * PATIENCE:.0f} s this did not happen: {what}")
+        time.sleep(every)
+
+
+class Ports:
+    """Reserves free ports. They are bound but not listening, so the kernel does not reuse a stopped node's port."""
+
+    def __init__(self):
+        self.held = []
+
+    def take(self):
+        holder = socket.socket()
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        holder.bind(("0.0.0.0", 0)) # a node may listen on all addresses, and other tests use some of them
+        self.held.append(holder)
+        return holder.getsockname()[1]
+
+    def close(self):
+        for holder in self.held:
+            holder.close()
+
+
+class Response:
+    """An HTTP response: status, headers and body."""
+
+    def __init__(self, response):
+        self.status, self.headers, self.body = response.status, response.headers, response.read()
+
+    def json(self):
+        return json.loads(self.body)
+
+    def code(self):
+        """The stable code of an error, or None."""
+        try:
+            return self.json()["error"]["code"]
+        except (ValueError, KeyError, TypeError):
+            return None
+
+    def outcome(self):
+        try:
+            return self.json()["error"]["outcome"]
+        except (ValueError, KeyError, TypeError):
+            return None
+
+    def __repr__(self):
+        return f"<{self.status} {self.body[:300]!r}>"
+
+
+class Connection:
+    """One keep-alive connection to a node's client port."""
+
+    def __init__(self, port, timeout=10.0, host="127.0.0.1", tls=None):
+        """`tls`: an ssl.SSLContext, for https."""
+        self.http = (http.client.HTTPSConnection(host, port, timeout=timeout * PATIENCE, context=tls) if tls else
+                     http.client.HTTPConnection(host, port, timeout=timeout * PATIENCE))
+
+    def request(self, method, path, body=None, headers=None):
+        self.http.request(method, path, body=body, headers=headers or {})
+        return Response(self.http.getresponse())
+
+    def close(self):
+        self.http.close()
+
+
+def path_of(key):
+    if isinstance(key, str):
+        key = key.encode()
+    return "/kv/" + urllib.parse.quote_from_bytes(key, safe="/")
+
+
+class Process(subprocess.Popen):
+    ended_by_us = False # per process, because another thread may already be restarting the node
+
+
+class Node:
+    host = "127.0.0.1"
+    inside = () # runs a command in the node's network namespace
+    witness = False
+
+    def __init__(self, cluster, name, http_port, raft_port):
+        self.cluster, self.name = cluster, name
+        self.http_port, self.raft_port = http_port, raft_port
+        self.raft_addr = f"127.0.0.1:{raft_port}"
+        self.http_addr = f"127.0.0.1:{http_port}"
+        self.url = f"http://{self.http_addr}"
+        self.data = os.path.join(cluster.directory, "data", name)
+        self.log_path = os.path.join(cluster.directory, name + ".log")
+        self.process = None
+
+    # ---- the process
+
+    def flags(self):
+        others = [n.raft_addr for n in self.cluster.nodes if n is not self]
+        return [f"--id={self.name}", f"--raft-addr={self.raft_addr}",
+                f"--http-addr={self.http_addr}", f"--peers={','.join(others)}",
+                f"--data-dir={os.path.join(self.cluster.directory, 'data')}"] + ["--witness"] * self.witness
+
+    def start(self, *extra):
+        return self.launch([PROGRAM, "server"] + self.flags() + list(self.cluster.extra) + list(extra))
+
+    def environment(self):
+        return self.cluster.environment
+
+    def launch(self, command):
+        """A test's own --peers or --join replaces that of flags(): the program refuses a repeated list."""
+        for flag in "--peers=", "--join=":
+            earlier = [i for i, word in enumerate(command) if str(word).startswith(flag)][:-1]
+            command = [word for i, word in enumerate(command) if i not in earlier]
+        with open(self.log_path, "ab") as log:
+            self.process = Process([*self.inside, *self.cluster.wrapper, *command], stdout=log, stderr=log,
+                                   stdin=subprocess.DEVNULL, env={**os.environ, **self.environment()})
+        return self
+
+    def running(self):
+        return self.process is not None and self.process.poll() is None
+
+    def kill(self):
+        """kill -9"""
+        self.process.ended_by_us = True
+        self.process.kill()
+        self.process.wait()
+
+    def stop(self, seconds=20):
+        """Stops the node gracefully; returns the exit status."""
+        self.process.ended_by_us = True
+        self.process.send_signal(signal.SIGTERM)
+        return self.process.wait(seconds * PATIENCE)
+
+    def pause(self):
+        self.process.send_signal(signal.SIGSTOP)
+
+    def resume(self):
+        self.process.send_signal(signal.SIGCONT)
+
+    def may_hang(self):
+        """Whether a fault may keep it from responding: it is paused, or behind a network that can be cut."""
+        try:
+            with open(f"/proc/{self.process.pid}/stat", encoding="utf-8") as file:
+                return bool(self.inside) or file.read().rpartition(")")[2].split()[0] == "T"
+        except (OSError, AttributeError): # not running, or not started by us
+            return True
+
+    def log(self):
+        with open(self.log_path, encoding="utf-8", errors="replace") as file:
+            return file.read()
+
+    def client(self, **options):
+        """The Python client, for this node alone."""
+        return self.cluster.client([self], follow_leader=False, **options)
+
+    # ---- requests, each on a connection of its own
+
+    def connect(self, timeout=None):
+        """By default, it waits longer than the node's own deadline."""
+        if timeout is None:
+            timeout = 40.0 if "HOLDFAST_TIMEOUT" in self.cluster.environment else 10.0
+        return Connection(self.http_port, timeout, self.host, self.cluster.tls)
+
+    def request(self, method, path, body=None, headers=None, timeout=None):
+        connection = self.connect(timeout)
+        if self.cluster.token is not None:
+            headers = {"Authorization": f"Bearer {self.cluster.token}", **(headers or {})}
+        try:
+            return connection.request(method, path, body, {**self.cluster.headers, **(headers or {})})
+        finally:
+            connection.close()
+
+    def put(self, key, value, query="", timeout=None):
+        return self.request("PUT", path_of(key) + query, value,
+                            {"Content-Type": "application/octet-stream"}, timeout)
+
+    def get(self, key, query="?raw", timeout=None):
+        return self.request("GET", path_of(key) + query, timeout=timeout)
+
+    def status(self):
+        """The node's /status, or None if it does not respond."""
+        try:
+            response = self.request("GET", "/status", timeout=2.0 if self.may_hang() else 6.0)
+            return response.json() if response.status == 200 else None
+        except (OSError, http.client.HTTPException, ValueError):
+            return None
+
+    def votes(self):
+        """Whether the node is a voter under its current id, with no membership change in progress."""
+        status = self.status()
+        if status is None:
+            return False
+        found = self.request("GET", "/cluster/members").json()
+        return "members" in found and not found["change_under_way"] and any(
+            member["id"] == status["id"] and member["role"] != "learner" for member in found["members"])
+
+
+class Cluster:
+    token = None # sent with every request that has no credential of its own
+    tls = None   # the clients' ssl.SSLContext, if the nodes speak https
+    commit_s = 0 # what slow disks and links add to a write
+    volume = None # see use_volume
+
+    def __init__(self, n, *extra, wrapper=(), keep=False, environment=None, witness=False):
+        self.directory = tempfile.mkdtemp(prefix="holdfast-test-")
+        self.extra, self.wrapper, self.keep = extra, list(wrapper), keep
+        self.environment = environment or {}
+        self.headers = {}  # of each request to a node, such as a token
+        self.ports = Ports()
+        self.nodes = []
+        for i in range(n + witness):
+            self.nodes.append(Node(self, f"node{i + 1}", self.ports.take(), self.ports.take()))
+        if witness:
+            self.nodes[-1].witness = True
+
+    @property
+    def witness(self):
+        return next((node for node in self.nodes if node.witness), None)
+
+    def data_nodes(self):
+        return [node for node in self.nodes if not node.witness]
+
+    def __enter__(self):
+        return self.start()
+
+    def __exit__(self, kind, problem, trace):
+        if kind is not None:
+            self.keep = True
+            self.print_logs()
+            self.close()
+        else:
+            self.close_and_check_logs()
+
+    def use_volume(self):
+        """Before the start: gives the nodes' data a file system of its own.  False: that is not possible here."""
+        volume = Volume(os.path.join(self.directory, "data"))
+        self.volume = volume if volume.mount() else None
+        return self.volume is not None
+
+    def start(self):
+        for node in self.nodes:
+            node.start()
+        return self
+
+    def close(self):
+        for node in self.nodes:
+            if node.running():
+                node.resume()
+                node.kill()
+        self.ports.close()
+        if self.volume:
+            self.volume.unmount()
+        if not self.keep:
+            shutil.rmtree(self.directory, ignore_errors=True)
+
+    def close_and_check_logs(self):
+        """Closes the cluster; fails if a node's log reports a bug."""
+        bugs = [f"{node.name}: {line}" for node in self.nodes if os.path.exists(node.log_path)
+                for line in node.log().splitlines() if BUG.search(line)]
+        if bugs:
+            self.keep = True
+            self.print_logs()
+        self.close()
+        if bugs:
+            raise AssertionError("the nodes' logs report bugs:\n" + "\n".join(bugs[:5]))
+
+    def print_logs(self):
+        """Prints each node's state and the end of its log."""
+        print(f"kept: {self.directory}", file=sys.stderr)
+        for node in self.nodes:
+            ended = node.process.poll() if node.process else "never started"
+            print(f"--- {node.name} ({'running' if node.running() else f'ended: {ended}'}):",
+                  file=sys.stderr)
+            if os.path.exists(node.log_path):
+                print("".join(node.log().splitlines(True)[-25:]), file=sys.stderr)
+
+    def running(self):
+        return [node for node in self.nodes if node.running()]
+
+    def client(self, nodes=None, kind=holdfast.Client, **options):
+        """The Python client, for tests that are not about HTTP: it rides out leader changes."""
+        return kind([node.url for node in nodes or self.nodes],
+                    **{"token": self.token, "timeout": 60 * PATIENCE, **options})
+
+    def client_environment(self):
+        """For a program that uses the Python client."""
+        return {**os.environ, "PYTHONPATH": PYTHON_CLIENT,
+                "HOLDFAST_ENDPOINTS": ",".join(node.url for node in self.nodes)}
+
+    def leader(self):
+        """The node that claims leadership in the highest term, or None."""
+        statuses = [(node.status(), node) for node in self.running()]
+        leaders = [(status["term"], node.name, node) for status, node in statuses
+                   if status and status["state"] == "leader"]
+        return max(leaders)[2] if leaders else None
+
+    def wait_leader(self, seconds=60.0):
+        return wait_for("a node leads", self.leader, seconds)
+
+    def wait_ready(self, seconds=60.0):
+        """All running nodes know the same leader, and it takes writes; returns it."""
+        def ready():
+            for node in self.nodes:
+                if node.process and not node.running() and not node.process.ended_by_us:
+                    raise AssertionError(f"{node.name} ended with status {node.process.poll()}")
+            leader = self.leader()
+            if leader is None:
+                return None
+            term = leader.status()
+            for node in self.running():
+                status = node.status()
+                if not status or not term or status["term"] != term["term"] or not status["leader"] or \
+                        status.get("catching_up"):
+                    return None
+            try:
+                response = leader.put("ready", b"", timeout=(2.0 if leader.may_hang() else 6.0) + 4 * self.commit_s)
+            except (OSError, http.client.HTTPException):
+                return None
+            return leader if response.status == 200 else None
+        return wait_for("all nodes follow one leader that takes writes", ready, seconds)
+
+    def wait_announced(self, seconds=60.0):
+        """As wait_ready, and each node knows the names and client addresses of all.  These come through the log."""
+        def announced(node):
+            members = node.request("GET", "/cluster/members").json().get("members", [])
+            return {each.name for each in self.running()} <= {member["name"] for member in members}
+        leader = self.wait_ready(seconds)
+        wait_for("each node knows the name of each", lambda: all(map(announced, self.running())), seconds)
+        return leader
+
+    def followers(self):
+        leader = self.wait_leader()
+        return [node for node in self.running() if node is not leader and not node.witness]
+
+    def wait_applied(self, seconds=30.0):
+        """Every running node has applied what the leader has committed."""
+        def applied():
+            statuses = [node.status() for node in self.running() if not node.witness]
+            if not all(statuses):
+                return False
+            newest = max(status["commit_index"] for status in statuses)
+            return all(status["applied_index"] >= newest and not status.get("catching_up") for status in statuses)
+        wait_for("every node has applied what is committed", applied, seconds)
+
+    def digests(self, seconds=30.0):
+        """The set of the nodes' digests after one entry.  A leader's own entries change them at any time."""
+        def at_one_index():
+            statuses = [node.status() for node in self.data_nodes()]
+            return all(statuses) and len({status["applied_index"] for status in statuses}) == 1 and statuses
+        self.wait_applied(seconds)
+        return {status["digest"] for status in wait_for("all nodes have applied the same entries", at_one_index, seconds)}
+
+
+class SharedCluster(unittest.TestCase):
+    """Tests that share one running cluster; its files are kept if one of them failed."""
+    NODES = 3
+    WITNESS = False
+    ENVIRONMENT = PATIENT
+
+    @classmethod
+    def start(cls):
+        cls.cluster.start()
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = Cluster(cls.NODES, environment=cls.ENVIRONMENT, witness=cls.WITNESS)
+        try:
+            cls.start()
+            cls.cluster.wait_announced()
+        except BaseException:
+            cls.cluster.keep = True
+            cls.cluster.print_logs()
+            cls.cluster.close()
+            raise
+
+    @classmethod
+    def tearDownClass(cls):
+        if cls.cluster.keep:
+            cls.cluster.print_logs()
+        cls.cluster.close_and_check_logs()
+
+    def run(self, result=None):
+        failures = len(result.failures) + len(result.errors)
+        super().run(result)
+        if len(result.failures) + len(result.errors) > failures:
+            self.cluster.keep = True
+
+
+def series(text):
+    """{name and labels: value}"""
+    return {line.rsplit(" ", 1)[0]: float(line.rsplit(" ", 1)[1])
+            for line in text.splitlines() if line and line[0] != "#"}
+
+
+def metrics(node):
+    response = node.request("GET", "/metrics")
+    assert response.status == 200, response
+    return response.body.decode()
+
+
+def ask(node, method, path, body=None, key=None, headers=None):
+    """Retries the request until its response is final."""
+    headers = {**({} if key is None else {"Idempotency-Key": key}), **(headers or {})}
+    text = None if body is None else json.dumps(body)
+
+    def final():
+        response = node.request(method, path, text, headers, timeout=120)
+        return response if response.status not in (429, 503, 504) else None
+    return wait_for(f"{method} {path} is answered", final, 120)
+
+
+def main():
+    print(f"seed {SEED} (HOLDFAST_SEED repeats it)")
+    random.seed(SEED)
+    # On SIGTERM, stop the nodes too, as after Ctrl-C.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    unittest.main(verbosity=2)
