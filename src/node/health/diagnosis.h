@@ -31,8 +31,8 @@ struct cluster_sample {
 /* Returns the round-trip time within which all->at[member] reaches a majority of the voters.
  * Returns 0 if that is unknown, or if the member alone is a majority. */
 uint32_t diagnosis_majority_us(const struct cluster_sample *all, uint32_t member);
-/* Returns by how much this node's wall clock is ahead of every clock of some majority, or a
- * negative value if it is behind all of them. Returns 0 if neither is so. */
+/* Returns how far this node's wall clock is ahead of the clocks of a majority of the voters, or a
+ * negative value if it is behind them.  Returns 0 if the clock lies in the middle. */
 int64_t diagnosis_clock_ms(const struct cluster_sample *all);
 /* Whether a log write or round trip of `own_us` is abnormally slow, when a majority needs at most
  * `majority_us`. */

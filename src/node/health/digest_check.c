@@ -33,7 +33,7 @@
 enum {
     /* The state's digest is remembered for this many of the last applied entries. */
     NEWEST_MAX = 1024,
-    ASKED_MAX = 8, /* This many digests that a peer has asked for are remembered for longer. */
+    ASKED_MAX = 8, /* The last few digests that peers have asked for are kept longer. */
     /* After this many election timeouts, the leader starts a new comparison even if no entry was
      * added. */
     ROUND_TIMEOUTS = 10,
@@ -41,7 +41,7 @@ enum {
 
 struct digest_sample {
     raft_index index; /* The index of a log entry, or 0 if this sample is unused. */
-    uint64_t digest;  /* The hash of the state after that entry was applied. */
+    uint64_t digest;  /* The hash of the state after the entry `index` was applied. */
 };
 
 struct digests {
@@ -54,9 +54,8 @@ struct digests {
     /* True if this node, as leader, has counted the replies for `agreed` itself. Otherwise it has
      * only the leader's word for `agreed`. */
     bool counted;
-    /* If the leader has sent a digest that differs from this node's, `claimed` holds that digest,
-     * and this node asks the other members to confirm it. This field is the id of that request, or
-     * 0. */
+    /* The id of the request with which this node asks the other members to confirm `claimed`, or 0.
+     * `claimed` is a digest from the leader that differs from this node's own. */
     uint64_t verification;
     struct digest_sample claimed;
 

@@ -44,9 +44,9 @@ struct probes {
     /* The time of the next measurement and report. */
     uint64_t check_ms;
     uint64_t started_us;
-    /* The change counter of the free space, as of the last report to the leader. */
+    /* The value of space_sample.changes when this node last reported its free space. */
     uint32_t space_changes;
-    /* The leader at the time of that report. A new leader needs a new report. */
+    /* The leader to which this node has last reported its free space. */
     raft_id space_leader;
     uint32_t pause_ms;  /* The value of latency_pause_ms in the last report to all members. */
     enum health health; /* This node's health in the last report to all members. */

@@ -44,9 +44,10 @@ enum {
     /* A node warns its peers that it may fall silent for this many times its recent waits for the
      * disk. A disk that stalls briefly takes far longer than an ordinary read. */
     HICCUP_TIMES = 100,
-    /* That warning is capped at this time, unless a long wait was really measured. */
+    /* A node warns of at most this much silence, unless it has measured a long wait. */
     HICCUP_MS = 700,
-    /* The warning is at least this many times the longest recent wait, but at most PAUSE_MAX_MS. */
+    /* A node warns that it may fall silent for at least this many times its longest recent wait for
+     * the disk, but for at most PAUSE_MAX_MS. */
     PEAK_WAIT_TIMES = 4,
     PAUSE_MAX_MS = 2000,
 };
@@ -60,7 +61,7 @@ struct latency {
     /* The longest time that one loop iteration has recently waited for the disk. */
     uint64_t peak_wait_us;
     uint64_t forgotten_us; /* The part of latency_page_wait_us that no longer counts as recent. */
-    uint64_t decay_ms;     /* The time at which decay() next lets these measurements fade. */
+    uint64_t decay_ms;     /* When decay() next reduces the peaks and the recent waits. */
     uint64_t waited_us;    /* The value of latency_page_wait_us in the previous iteration. */
 };
 

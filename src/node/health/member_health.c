@@ -119,8 +119,8 @@ static void update_record(struct node *node, struct peer *peer, uint64_t now_ms)
     if (verdict != record->verdict)
         record->verdict_ms = now_ms;
     record->verdict = verdict;
-    /* The leader wakes for each heartbeat. With half of that interval, the check is due every
-     * time. */
+    /* This check has no timer: it runs when the leader wakes to send a heartbeat.  Half of the
+     * heartbeat interval makes sure that the check is due each time. */
     record->check_ms = now_ms + node->config.heartbeat_ms / 2;
 }
 

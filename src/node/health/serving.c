@@ -146,7 +146,7 @@ static const struct serving_rule {
 enum { N_RULES = sizeof RULES / sizeof RULES[0] };
 _Static_assert((int)N_RULES <= (int)OBSTACLES_MAX, "all obstacles may apply at once");
 
-/* The pragmas in these two functions let the compiler replace the table by direct calls. */
+/* Unrolling the loops over RULES lets the compiler replace the table by direct calls. */
 enum err serving_refusal(const struct node *node, enum gate gate)
 {
 #pragma GCC unroll 16

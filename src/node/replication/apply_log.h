@@ -41,8 +41,9 @@ static inline bool node_has_flushed(const struct node *node, raft_index index, u
            statemachine_durable_swept(node->sm) >= revision;
 }
 
-/* Asks for node_has_flushed to become true for these arguments as soon as possible. The old
- * versions are then deleted even if a client is still reading a revision before `revision`. */
+/* Asks the node to flush the entries up to `index` to the state's file as soon as possible, and to
+ * delete the versions that a compaction at `revision` has dropped.  Clients that still read older
+ * revisions cannot delay this.  Poll node_has_flushed for the result. */
 static inline void node_demand_flush(struct node *node, raft_index index, uint64_t revision)
 {
     node->demanded_index = max_u64(node->demanded_index, index);

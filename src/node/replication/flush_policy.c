@@ -18,10 +18,12 @@ enum {
     WORK_FLUSH_BYTES = 4 * WORK_BUFFER_BYTES,
 };
 
-/* Limits for the open part of the write buffer, which takes new changes, in eighths of
- * --write-buffer. Deleting old versions during a flush stops at the first limit. A flush is due at
- * the second. Applying entries stops at the third. */
-enum { SWEEP_DURING_FLUSH_EIGHTHS = 3, FLUSH_DUE_EIGHTHS = 5, OPEN_PART_MAX_EIGHTHS = 6 };
+/* Limits on the memory for changes that no flush is writing yet, in eighths of --write-buffer. */
+enum {
+    SWEEP_DURING_FLUSH_EIGHTHS = 3, /* While a flush runs, deleting old versions pauses here. */
+    FLUSH_DUE_EIGHTHS = 5,          /* At this size a flush is due. */
+    OPEN_PART_MAX_EIGHTHS = 6,      /* At this size no more entries are applied. */
+};
 
 static uint64_t eighths_of_budget(const struct node *node, unsigned eighths)
 {

@@ -19,7 +19,7 @@ static const char ROW[] = "promised_ms";
 
 struct promise {
     uint64_t started_ms;
-    uint32_t longest_ms; /* The duration that is stored on disk. */
+    uint32_t longest_ms; /* The longest promise allowed, as it is stored on disk. */
     bool saving;
 };
 

@@ -11,16 +11,16 @@
 #include <holdfast/storage.h>
 
 void promise_start(struct node *node);
-/* Returns the stored duration. The node must not promise more, and after a restart it must not vote
- * for that long. */
+/* Returns the longest time for which this node may promise its leader not to vote for another node.
+ * After a restart, the node must not vote for that long. */
 uint32_t promise_longest_ms(const struct node *node);
-/* Updates the stored duration to the configured election timeout. A shorter duration is stored only
- * after the promises from before the restart have expired. */
+/* Stores the configured election timeout as the longest promise.  If that is shorter than the
+ * stored value, waits until the promises from before the restart have expired. */
 void promise_expire(struct node *node, uint64_t now_ms);
-/* Writes the stored duration again, unless such a write is pending. This changes nothing, and
- * serves to measure the speed of an idle disk. */
+/* Stores the longest promise again, with the same value, unless that write is already pending.
+ * probation.c uses this harmless write to measure the speed of an idle disk. */
 void promise_save_again(struct node *node);
-/* Call with every finished write of the log. Ignores those that did not store the duration. */
+/* Call with every finished write of the log. Ignores writes that are not this module's. */
 void promise_saved(struct node *node, const struct log_job *job);
 
 #endif

@@ -46,8 +46,8 @@ enum {
 struct compaction {
     raft_index goal; /* The entries up to this index may be dropped. */
     raft_index base; /* The entries up to this index are already dropped, or are being dropped. */
-    /* The state's flushed index and the time of the disk space measurement with which `goal` was
-     * last computed. */
+    /* The inputs from which `goal` was last computed: the last entry in the state's file, and the
+     * time at which the free disk space was measured. */
     raft_index checked_durable;
     uint64_t checked_sample_ms;
 };
