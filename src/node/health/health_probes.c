@@ -268,7 +268,8 @@ static void diagnose(struct node *node, uint32_t onset_checks)
     probes->clock_ms = diagnosis_clock_ms(&probes->all);
     node->symptoms = diagnosis_symptoms(&probes->all);
     diagnosis_advance(&probes->tracker, node->symptoms, onset_checks);
-    node->degraded = own->degraded = probes->tracker.degraded;
+    node->degraded = probes->tracker.degraded;
+    own->degraded = probes->tracker.degraded;
     probes->all.at[probes->all.self].measured = *own;
     for (int i = 0; i < DEGRADATIONS; i++) {
         unsigned bit = 1U << i;
@@ -320,7 +321,8 @@ void probes_run(struct node *node)
     /* A reload of the configuration has switched the diagnosis off, so forget its results. */
     if (!diagnoses && probes->all.n > 0) {
         *probes = (struct probes){ .started_us = node_now_us(node) };
-        node->symptoms = node->degraded = 0;
+        node->symptoms = 0;
+        node->degraded = 0;
     }
     report_space(node);
     if (now_ms < probes_deadline(node))

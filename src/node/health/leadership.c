@@ -288,18 +288,20 @@ void leadership_run(struct node *node)
 {
     health_run(node);
     check_fitness(node);
-    /* A leader with a stalled disk still sends heartbeats, so no follower would start an election.
-     * etcd had this bug (its issue 13527). */
-    if (node->modes.disk_stalled)
+    if (node->modes.disk_stalled) {
+        /* A leader with a stalled disk still sends heartbeats, so no follower would start an
+         * election.  etcd had this bug (its issue 13527). */
         leadership_yield(node, (struct yield){ .reason = YIELD_DISK });
-    /* This node cannot even apply deletes, so any member that can is a better leader. */
-    else if (space_is_stalled(node))
+    } else if (space_is_stalled(node)) {
+        /* This node is too full even to apply deletes, so another member should lead. */
         leadership_yield(node, (struct yield){ .reason = YIELD_SPACE });
-    /* A defragmentation forbids flushes, and the write buffer is full. */
-    else if (node->modes.rewriting && flush_limit_work(node, 1) == 0)
+    } else if (node->modes.rewriting && flush_limit_work(node, 1) == 0) {
+        /* The memory for applied changes is full, and a defragmentation forbids flushing them. */
         leadership_yield(node, (struct yield){ .reason = YIELD_DEFRAGMENTING });
-    else if (node->degraded & node->symptoms)
+    } else if (node->degraded & node->symptoms) {
         leadership_yield(node, (struct yield){ .reason = YIELD_DEGRADED });
-    else if (node->role == RAFT_LEADER && node->pinned_term != node->term && has_preferred(node))
+    } else if (node->role == RAFT_LEADER && node->pinned_term != node->term &&
+               has_preferred(node)) {
         leadership_yield(node, (struct yield){ .reason = YIELD_PRIORITY });
+    }
 }
