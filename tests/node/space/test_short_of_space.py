@@ -327,7 +327,10 @@ class SmallFollower(SpaceTest):
             wait_redundant(cluster)
 
     def test_with_a_witness_it_returns_after_the_command_that_doctor_gives(self):
-        """The deletes are scattered, so they free almost no pages."""
+        """The deletes are scattered, so they free almost no pages.
+
+        All keys together must not fit on the follower's disk, but the remaining ones must.  With those it needs up to
+        73 MiB: 18 for its log, 16 that the state leaves free, 23 for the state, and 16 for the state's reserves."""
         def post(operations):
             self.assertEqual(ask(leader, "POST", "/batch", {"operations": operations}).status, 200)
 
@@ -335,9 +338,9 @@ class SmallFollower(SpaceTest):
             output = run("doctor", f"--endpoints={leader.url}").stdout
             return [command for command in advice.quoted(output) if "holdfast compact" in command]
 
-        with self.cluster(2, small=1, disk="64m", witness=True, environment=STABLE_LEADER) as cluster:
+        with self.cluster(2, small=1, disk="80m", witness=True, environment=STABLE_LEADER) as cluster:
             leader, small, _ = cluster.nodes
-            batches = [[f"many/{batch}/{i}" for i in range(1000)] for batch in range(90)]
+            batches = [[f"many/{batch}/{i}" for i in range(1000)] for batch in range(120)]
             for keys in batches:
                 post([{"type": "set", "key": key, "value": "v" * 400} for key in keys])
             wait_for("it has no space for a snapshot", lambda: "largest_snapshot_bytes" in small.status()["space"], 40)
@@ -347,7 +350,7 @@ class SmallFollower(SpaceTest):
             pasted = advice.paste(f"export HOLDFAST_ENDPOINTS={leader.url}; " + command.replace("now", "now --yes --timeout=30s"))
             self.assertEqual(pasted.returncode, 0, pasted)
             self.expect_recovery(cluster)
-            self.assertEqual(count(small, "&prefix=many/").json()["count"], 27_000)
+            self.assertEqual(count(small, "&prefix=many/").json()["count"], 36_000)
 
 
 class SmallFollowerAndDeadMember(SpaceTest):
