@@ -21,7 +21,7 @@ noinst_HEADERS = include/holdfast/address.h include/holdfast/api.h include/holdf
 	include/holdfast/etcd_settings.h include/holdfast/options.h include/holdfast/panic.h include/holdfast/peer.h \
 	include/holdfast/file_user.h include/holdfast/shortage.h include/holdfast/tcp.h include/holdfast/progress.h \
 	include/holdfast/percent.h include/holdfast/raft.h include/holdfast/secret_file.h include/holdfast/settings.h include/holdfast/server.h \
-	include/holdfast/statemachine.h include/holdfast/storage.h include/holdfast/backup_checksums.h include/holdfast/backup_file.h \
+	include/holdfast/space_reserves.h include/holdfast/statemachine.h include/holdfast/storage.h include/holdfast/backup_checksums.h include/holdfast/backup_file.h \
 	include/holdfast/backup_folder.h include/holdfast/backup_rotation.h \
 	include/holdfast/arithmetic.h include/holdfast/job_queue.h include/holdfast/text.h include/holdfast/thread.h include/holdfast/tls.h include/holdfast/tools.h include/holdfast/trace.h \
 	include/holdfast/cluster_version.h include/holdfast/grpc.h include/holdfast/values.h include/holdfast/mark_row.h include/holdfast/row_stream.h include/holdfast/verify.h include/holdfast/when.h include/holdfast/wire.h

@@ -49,7 +49,16 @@ struct store_space {
     bool copies_on_write;
     bool blocked;           /* True while a job cannot be written for lack of space. */
     enum shortage shortage; /* Why the file system refused the store's last allocation. */
+    /* True for a second after the file system has refused an allocation.  `disk_bytes` cannot be
+     * trusted during that time, because some quotas do not show in it. */
+    bool was_refused;
 };
+
+/* Returns the free disk space that the store can count on for growing. */
+static inline uint64_t store_usable_disk_bytes(const struct store_space *space)
+{
+    return space->was_refused ? 0 : space->disk_bytes;
+}
 
 /* The state and snapshots must leave this many bytes of the disk free, so that the log can still
  * grow. */
@@ -190,7 +199,7 @@ struct log_store_ops {
     void (*rewrite)(struct log_store *, log_rewritten_fn *done, void *arg);
     /* Allocates disk blocks in the background, until the store's `allocated_bytes` is at least
      * `bytes`, and then wakes the event loop.  If the file system refuses, the store reports
-     * `disk_bytes` as 0 for a second.  The call is ignored while the data file is being replaced.
+     * `was_refused` for a second.  The call is ignored while the data file is being replaced.
      * A new file may report fewer allocated bytes than it uses, because it does not have the
      * reserve for LMDB's free list yet. */
     void (*allocate)(struct log_store *, uint64_t bytes);

@@ -8,10 +8,8 @@
 
 #include "inbox.h"
 
-#include "health/charge_limit.h"
 #include "health/digest_check.h"
 #include "health/health_probes.h"
-#include "health/space.h"
 #include "membership/change_requests.h"
 #include "membership/lost_writes.h"
 #include "membership/peer_identity.h"
@@ -25,6 +23,8 @@
 #include "requests/writes.h"
 #include "snapshot/snapshot_fetch.h"
 #include "snapshot/snapshot_send.h"
+#include "space/charge_limit.h"
+#include "space/space.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/cluster_version.h>

@@ -12,9 +12,9 @@
 #ifndef NODE_MODES_H
 #define NODE_MODES_H
 
-#include "health/space.h"
 #include "membership/configs.h"
 #include "node_private.h"
+#include "space/space.h"
 
 #include <holdfast/raft.h>
 #include <holdfast/statemachine.h>

@@ -6,7 +6,6 @@
  * The table TASKS lists everything that runs in one iteration of the event loop. */
 #include <holdfast/node.h>
 
-#include "health/charge_limit.h"
 #include "health/digest_check.h"
 #include "health/health_probes.h"
 #include "health/latency.h"
@@ -15,7 +14,6 @@
 #include "health/repair.h"
 #include "health/scrub_schedule.h"
 #include "health/serving.h"
-#include "health/space.h"
 #include "inbox.h"
 #include "membership/change_requests.h"
 #include "membership/configs.h"
@@ -45,6 +43,8 @@
 #include "snapshot/defragmenter.h"
 #include "snapshot/snapshot_fetch.h"
 #include "snapshot/snapshot_send.h"
+#include "space/charge_limit.h"
+#include "space/space.h"
 #include "status.h"
 #include "timeouts.h"
 

@@ -9,6 +9,7 @@
  *   membership/   configurations, learner promotion, peer identity
  *   snapshot/     sends and fetches snapshots; backups; defragmentation
  *   health/       diverged data, degraded nodes, measured latencies, scrubs, repairs
+ *   space/        disk space: what may be written, and what happens when it runs out
  *   replication/  steps the Raft core; writes, applies and compacts the log
  *   peers.c       the table of other nodes
  *

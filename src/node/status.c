@@ -9,7 +9,6 @@
 #include "health/repair.h"
 #include "health/scrub_schedule.h"
 #include "health/serving.h"
-#include "health/space.h"
 #include "membership/configs.h"
 #include "membership/split_guard.h"
 #include "membership/survivors.h"
@@ -22,6 +21,7 @@
 #include "snapshot/defragmenter.h"
 #include "snapshot/snapshot_fetch.h"
 #include "snapshot/snapshot_send.h"
+#include "space/space.h"
 #include "timeouts.h"
 
 #include <holdfast/arithmetic.h>

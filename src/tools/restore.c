@@ -17,6 +17,7 @@
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
 #include <holdfast/server.h>
+#include <holdfast/space_reserves.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/storage.h>
 #include <holdfast/text.h>
@@ -61,21 +62,17 @@ static enum err flush(struct statemachine *sm, struct state_store *state)
     return OK;
 }
 
-/* Without them the node would start, but could not even delete. */
+/* Without its reserves of disk space, the restored node would start, but could not even delete. */
 static bool has_reserves(const struct statemachine *sm, struct state_store *state)
 {
     struct state_stats stats;
+    uint64_t needed_bytes;
     state->ops->stats(state, &stats);
-    struct charges durable = statemachine_account(sm).durable;
-    uint64_t needed = stats.used_bytes + STATE_RESERVE_PAGES * stats.space.page_bytes +
-                      durable.prepaid + durable.result_reserve;
-    if (needed <= stats.space.limit_bytes &&
-        (needed <= stats.space.allocated_bytes ||
-         needed - stats.space.allocated_bytes + DISK_RESERVE_BYTES <= stats.space.disk_bytes))
+    if (space_reserves_fit(&stats, statemachine_account(sm).durable, &needed_bytes))
         return true;
     return print_failure(
         "with its reserves, this node needs %s of its disk and of --state-map-size",
-        SIZE_TEXT(needed + DISK_RESERVE_BYTES));
+        SIZE_TEXT(needed_bytes));
 }
 
 static enum err edit_state(void *arg, struct state_store *state)

@@ -311,9 +311,10 @@ START_TEST(allocated_blocks_can_be_used_after_a_restart_on_a_full_disk)
     wait_log(&h, 2);
     ck_assert(!state_now().space.blocked);
     h.state->ops->allocate(h.state, 100 * MIB);
-    while (state_now().space.disk_bytes != 0)
+    while (!state_now().space.was_refused)
         usleep(100);
-    ck_assert_uint_gt(log_now().space.disk_bytes, 0);
+    ck_assert_uint_eq(state_now().space.disk_bytes, log_now().space.disk_bytes);
+    ck_assert(!log_now().space.was_refused);
 }
 END_TEST
 

@@ -12,10 +12,11 @@
 #include "../modes.h"
 #include "../peers.h"
 #include "../replication/log_writer.h"
+#include "../space/space.h"
+#include "../space/space_sample.h"
 #include "diagnosis.h"
 #include "latency.h"
 #include "member_health.h"
-#include "space.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>

@@ -13,12 +13,12 @@
 #include "../peers.h"
 #include "../replication/flush_policy.h"
 #include "../replication/raft_core.h"
+#include "../space/space.h"
 #include "../timeouts.h"
 #include "blocked_links.h"
 #include "health_probes.h"
 #include "member_health.h"
 #include "probation.h"
-#include "space.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>

@@ -8,9 +8,10 @@
 #include "../modes.h"
 #include "../peers.h"
 #include "../replication/raft_core.h"
+#include "../space/space.h"
+#include "../space/space_sample.h"
 #include "../timeouts.h"
 #include "blocked_links.h"
-#include "space.h"
 
 enum health health_own(const struct node *node)
 {

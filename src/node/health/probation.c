@@ -11,9 +11,9 @@
 #include "../peers.h"
 #include "../replication/leader_promise.h"
 #include "../replication/log_writer.h"
+#include "../space/space.h"
 #include "diagnosis.h"
 #include "latency.h"
-#include "space.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>

@@ -5,7 +5,8 @@
 #include "scrub_schedule.h"
 
 #include "../modes.h"
-#include "space.h"
+#include "../space/space.h"
+#include "../space/space_sample.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>

@@ -8,8 +8,8 @@
  * again. */
 #include "apply_log.h"
 
-#include "../health/space.h"
 #include "../modes.h"
+#include "../space/space.h"
 #include "flush_policy.h"
 #include "log_writer.h"
 

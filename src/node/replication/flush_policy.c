@@ -6,7 +6,7 @@
  * more. */
 #include "flush_policy.h"
 
-#include "../health/space.h"
+#include "../space/space.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/statemachine.h>

@@ -12,9 +12,10 @@
  * no client waits for a large deletion. */
 #include "log_compaction.h"
 
-#include "../health/space.h"
 #include "../modes.h"
 #include "../snapshot/snapshot_send.h"
+#include "../space/space.h"
+#include "../space/space_sample.h"
 #include "log_writer.h"
 #include "raft_core.h"
 #include "term_history.h"

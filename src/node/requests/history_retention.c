@@ -5,10 +5,11 @@
 
 #include "history_retention.h"
 
-#include "../health/charge_limit.h"
-#include "../health/space.h"
 #include "../modes.h"
 #include "../replication/flush_policy.h"
+#include "../space/charge_limit.h"
+#include "../space/space.h"
+#include "../space/space_sample.h"
 #include "../timeouts.h"
 #include "writes.h"
 

@@ -4,12 +4,12 @@
 #include "reads.h"
 
 #include "../health/serving.h"
-#include "../health/space.h"
 #include "../modes.h"
 #include "../op_list.h"
 #include "../peers.h"
 #include "../replication/apply_log.h"
 #include "../replication/raft_core.h"
+#include "../space/space.h"
 #include "../timeouts.h"
 #include "access.h"
 #include "fair_queue.h"

@@ -7,9 +7,7 @@
  * deadline. */
 #include "writes.h"
 
-#include "../health/charge_limit.h"
 #include "../health/serving.h"
-#include "../health/space.h"
 #include "../membership/configs.h"
 #include "../modes.h"
 #include "../op_list.h"
@@ -18,6 +16,8 @@
 #include "../replication/log_writer.h"
 #include "../replication/outbox.h"
 #include "../replication/raft_core.h"
+#include "../space/charge_limit.h"
+#include "../space/space.h"
 #include "../timeouts.h"
 #include "access.h"
 #include "batching.h"
@@ -435,15 +435,18 @@ static void refuse_for_space(struct node *node, struct op *op)
     done(node, op, op->write.space_err, OUTCOME_NOT_APPLIED);
 }
 
-/* In the order of arrival, so that small writes cannot starve a large one. */
+/* Admits or refuses the writes that wait for disk space.  They are taken in the order of arrival,
+ * so that small writes cannot starve a large one. */
 static void admit_as_space_allows(struct node *node)
 {
     struct op_list *waiting = &node->writes->queues[NO_SPACE];
     while (!TAILQ_EMPTY(waiting) && node_spend(node, WORK_ADMISSION)) {
-        if (charge_limit_admits(node, TAILQ_FIRST(waiting), node->writes->pending_charge))
-            admit(node, op_list_pop(waiting), true);
-        else if (charge_limit_request_space(node, TAILQ_FIRST(waiting)))
+        enum space_outcome outcome =
+            charge_limit_request_space(node, TAILQ_FIRST(waiting), node->writes->pending_charge);
+        if (outcome == SPACE_AWAITED)
             return;
+        if (outcome == SPACE_ADMITTED)
+            admit(node, op_list_pop(waiting), true);
         else
             refuse_for_space(node, op_list_pop(waiting));
     }

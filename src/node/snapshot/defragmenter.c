@@ -7,11 +7,12 @@
  * the old file, so the state machine and its write buffer continue on top of it. */
 #include "defragmenter.h"
 
-#include "../health/space.h"
 #include "../op_list.h"
 #include "../replication/apply_log.h"
 #include "../replication/log_compaction.h"
 #include "../replication/log_writer.h"
+#include "../space/space.h"
+#include "../space/space_sample.h"
 #include "snapshot_fetch.h"
 #include "snapshot_send.h"
 

@@ -19,12 +19,12 @@
 #include "snapshot_fetch.h"
 
 #include "../health/member_health.h"
-#include "../health/space.h"
 #include "../membership/configs.h"
 #include "../modes.h"
 #include "../peers.h"
 #include "../replication/raft_core.h"
 #include "../replication/term_history.h"
+#include "../space/space.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>

@@ -8,14 +8,14 @@
 #include "snapshot_send.h"
 
 #include "../health/serving.h"
-#include "../health/space.h"
 #include "../membership/configs.h"
 #include "../modes.h"
 #include "../peers.h"
 #include "../replication/apply_log.h"
 #include "../replication/raft_core.h"
 #include "../replication/term_history.h"
-#include "snapshot_space.h"
+#include "../space/snapshot_space.h"
+#include "../space/space.h"
 #include "transfer_pace.h"
 
 #include <holdfast/arithmetic.h>

@@ -452,7 +452,8 @@ void allocation_measure(struct allocation *allocation, MDB_env *env, uint64_t us
     *out = (struct store_space){
         .allocated_bytes = excess(MIN(owned, map), allocation_step_bytes(allocation, env)),
         .limit_bytes = excess(map, allocation_step_bytes(allocation, env)),
-        .disk_bytes = clock_monotonic_ms() < allocation->refused_until_ms ? 0 : disk,
+        .disk_bytes = disk,
+        .was_refused = clock_monotonic_ms() < allocation->refused_until_ms,
         .snapshot_bytes = largest_snapshot(disk, map, file.block_bytes + allocation->spare_bytes,
                                            copies_on_write),
         .file_bytes = file.length,

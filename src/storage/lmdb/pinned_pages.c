@@ -41,8 +41,8 @@ size_t pinned_pages_oldest_read(MDB_env *env)
 static void name_pinning_process(struct pinned_pages *pinned, MDB_env *env, long id, uint64_t used,
                                  struct store_space *out)
 {
-    uint64_t capacity =
-        out->allocated_bytes + MIN(out->disk_bytes, out->limit_bytes - out->allocated_bytes);
+    uint64_t capacity = out->allocated_bytes +
+                        MIN(store_usable_disk_bytes(out), out->limit_bytes - out->allocated_bytes);
     bool pins_half = used + 2 * out->pinned_bytes >= capacity; /* of the unused space */
     if (id != pinned->pinning_id && reader_find_process(env, id, &pinned->pinning_pid))
         pinned->pinning_id = id;

@@ -582,7 +582,10 @@ static void state_stats_get(struct state_store *store, struct state_stats *out)
     out->used_bytes = state->stats.used_bytes;
     out->revisions_bytes = atomic_load(&state->revisions_bytes);
     allocation_measure(&state->committer.allocation, state->env->env, out->used_bytes, &out->space);
-    out->space.disk_bytes = MAX(out->space.disk_bytes, state->disk_after_retiring);
+    if (state->disk_after_retiring > 0) { /* The replaced file's blocks are about to be free. */
+        out->space.disk_bytes = MAX(out->space.disk_bytes, state->disk_after_retiring);
+        out->space.was_refused = false;
+    }
     pinned_pages_measure(&state->pinned, state->env->env, out->used_bytes, &out->space);
     out->space.blocked = state->committer.blocked;
 }

@@ -5,8 +5,8 @@
  * of each table; further seeds repeat the cases with other timing.  What must happen is computed
  * from the rows, so a new row needs no list of expected results. */
 #include "src/node/health/member_health.h"
-#include "src/node/health/space.h"
 #include "src/node/peers.h"
+#include "src/node/space/space.h"
 #include "tests/sim/real/real.h"
 #include "tests/storage/memory_faults.h"
 

@@ -3,7 +3,7 @@
  *
  * A node counts its reserves in pages, so pages of a few bytes scale them down.  The log has its
  * blocks from the start. */
-#include "src/node/health/space.h"
+#include "src/node/space/space.h"
 #include "src/node/membership/configs.h"
 #include "src/node/peers.h"
 #include "src/node/requests/history_retention.h"

@@ -1,0 +1,233 @@
+/* charge_limit.c - gathers the leader's facts about space, lets space_decide.c decide, and carries
+ * the decision out.  It holds no policy of its own. */
+#include "charge_limit.h"
+
+#include "../health/leadership.h"
+#include "../health/member_health.h"
+#include "../membership/configs.h"
+#include "../peers.h"
+#include "space.h"
+#include "space_budget.h"
+#include "space_decide.h"
+#include "space_quorum.h"
+#include "space_sample.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/limits.h>
+#include <holdfast/statemachine.h>
+
+/* All fields are zero on a node that is not the leader. */
+struct charge_limit {
+    struct space_quorum quorum;
+    bool has_all_reports;       /* True if every voter has reported, or is known to be down. */
+    uint64_t copies_free_bytes; /* The result for charge_limit_copies_free_bytes. */
+    /* The three fields above are computed again at this time, which a new report sets to 0. */
+    uint64_t valid_until_ms;
+    /* They are also computed again when space_sample.changes no longer has this value. */
+    uint32_t own_changes;
+
+    struct compaction_need need;
+
+    bool has_waiter; /* True if a write was made to wait for space in this loop iteration. */
+    /* The free space that the waiting write needs, if it waits for a compaction; otherwise 0. */
+    uint64_t waiter_bytes;
+};
+
+void charge_limit_start(struct node *node)
+{
+    node->charge_limit = memory_new(sizeof *node->charge_limit);
+}
+
+/* ---- facts */
+
+/* Returns the size of the state, in its file and in the write buffer. */
+static uint64_t stored_bytes(const struct node *node)
+{
+    return space_last_sample(node)->state.used_bytes + statemachine_unsaved_bytes(node->sm);
+}
+
+/* To a new leader, a member looks down until its first answer arrives.  So the member must have
+ * looked down for a whole timeout. */
+static bool is_down(const struct node *node, raft_id id)
+{
+    return health_of(node, id) == HEALTH_DOWN &&
+           health_age_ms(node, id) >= raft_commit_timeout(node->raft);
+}
+
+static void combine_reports(struct node *node)
+{
+    struct charge_limit *limit = node->charge_limit;
+    const struct configuration *current = configs_current(node);
+    const struct space_report *own = &space_last_sample(node)->report;
+    bool is_pair_with_witness = configs_copies(current) == 2 && configs_voters(current) == 3;
+    struct space_report followers[MEMBERS_MAX];
+    uint32_t n_followers = 0;
+    limit->has_all_reports = true;
+    limit->copies_free_bytes = UINT64_MAX;
+    for (uint32_t i = 0; i < current->members.n; i++) {
+        const struct raft_member *member = &current->members.at[i];
+        const struct peer *peer = peers_find(node, member->id);
+        if (peer == NULL || !member->voter)
+            continue;
+        if (node_now(node) >= peer->report_valid_until_ms) {
+            if (!is_down(node, peer->id))
+                limit->has_all_reports = false;
+            continue;
+        }
+        if (is_pair_with_witness && !peer->witness && health_of(node, peer->id) < HEALTH_BEHIND)
+            limit->copies_free_bytes = min_u64(own->free_bytes, peer->report.space.free_bytes);
+        followers[n_followers] = peer->report.space;
+        n_followers++;
+    }
+    limit->quorum = space_quorum_of(own, followers, n_followers, configs_voters(current));
+}
+
+static struct leader_facts leader_facts(const struct node *node)
+{
+    const struct space_sample *sample = space_last_sample(node);
+    struct state_account logged = statemachine_account(node->sm);
+    return (struct leader_facts){
+        .quorum = node->charge_limit->quorum,
+        .own = sample->report,
+        .logged = logged,
+        .configured_quota = node->config.quota,
+        .step_bytes = sample->step_bytes,
+        .history_bytes = statemachine_history_bytes(node->sm),
+        .old_bytes = excess(stored_bytes(node), logged.data_bytes),
+        .can_compact = statemachine_durable_swept(node->sm) < statemachine_revision(node->sm),
+        .is_stalled = space_is_stalled(node),
+    };
+}
+
+static struct write_facts write_facts(const struct node *node, const struct op *op,
+                                      uint64_t pending_charge)
+{
+    return (struct write_facts){ .command_bytes = op->write.command->size,
+                                 .charge = op->write.charge,
+                                 .pending_charge = pending_charge,
+                                 .waited_us = excess(node_now_us(node), op->write.since_us),
+                                 .is_revert = op->write.is_revert };
+}
+
+/* ---- writes */
+
+bool charge_limit_admits(const struct node *node, const struct op *op, uint64_t pending_charge)
+{
+    struct leader_facts leader = leader_facts(node);
+    struct write_facts write = write_facts(node, op, pending_charge);
+    return space_decide_write(&leader, &write).verdict == WRITE_ADMIT;
+}
+
+static void await_space(struct node *node, struct write_decision decision)
+{
+    struct charge_limit *limit = node->charge_limit;
+    limit->has_waiter = true;
+    limit->waiter_bytes = decision.verdict == WRITE_WAIT_FOR_COMPACTION ? decision.bytes : 0;
+    space_want(node, decision.bytes);
+}
+
+static void note_refusal(struct node *node, uint64_t bytes_for_retry)
+{
+    struct compaction_need *need = &node->charge_limit->need;
+    space_note_refusal(node);
+    if (bytes_for_retry == 0)
+        return;
+    need->free_bytes = max_u64(need->free_bytes, bytes_for_retry);
+    need->refused_revision = statemachine_revision(node->sm);
+}
+
+enum space_outcome charge_limit_request_space(struct node *node, const struct op *op,
+                                              uint64_t pending_charge)
+{
+    struct leader_facts leader = leader_facts(node);
+    struct write_facts write = write_facts(node, op, pending_charge);
+    struct write_decision decision = space_decide_write(&leader, &write);
+    if (decision.verdict == WRITE_HAND_OVER) {
+        struct yield yield = { .reason = YIELD_SPACE, .free_bytes = decision.bytes };
+        write.handover_failed = leadership_yield(node, yield) == 0;
+        decision = space_decide_write(&leader, &write);
+    }
+    switch (decision.verdict) {
+    case WRITE_ADMIT:
+        return SPACE_ADMITTED;
+    case WRITE_HAND_OVER:
+        return SPACE_AWAITED;
+    case WRITE_WAIT_FOR_LIMIT:
+    case WRITE_WAIT_FOR_COMPACTION:
+        await_space(node, decision);
+        return SPACE_AWAITED;
+    case WRITE_REFUSE_FULL:
+        note_refusal(node, decision.bytes);
+        break;
+    case WRITE_REFUSE_TOO_LARGE:
+        break;
+    }
+    return SPACE_REFUSED;
+}
+
+struct blob *charge_limit_next_command(const struct node *node)
+{
+    /* Until an entry of this term is applied, the log may hold a newer limit than the state. */
+    if (statemachine_applied_term(node->sm) != node->term)
+        return NULL;
+    struct leader_facts leader = leader_facts(node);
+    if (!space_decide_new_limit(&leader, node->charge_limit->has_waiter))
+        return NULL;
+    return command_encode_limits(leader.quorum.with_leader.charge_limit, node->config.quota);
+}
+
+/* ---- the history */
+
+uint64_t charge_limit_lacking_bytes(const struct node *node)
+{
+    const struct charge_limit *limit = node->charge_limit;
+    uint64_t needed = max_u64(limit->need.free_bytes, limit->waiter_bytes);
+    uint64_t lacking = excess(needed, limit->quorum.with_leader.free_bytes);
+    /* A compaction cannot be undone, and a voter that has not reported yet may have the space. */
+    if (lacking == 0 || !limit->quorum.is_known || !limit->has_all_reports)
+        return 0;
+    struct leader_facts leader = leader_facts(node);
+    if (space_decide_others_suffice(&leader, needed) && leadership_has_successor(node))
+        return 0;
+    return lacking;
+}
+
+uint64_t charge_limit_copies_free_bytes(const struct node *node)
+{
+    const struct charge_limit *limit = node->charge_limit;
+    return limit->quorum.is_known ? limit->copies_free_bytes : UINT64_MAX;
+}
+
+/* ---- events */
+
+void charge_limit_on_report(struct node *node, raft_id from, const struct frame *frame)
+{
+    node->charge_limit->valid_until_ms = 0;
+    if (from == node->leader) {
+        /* Files never shrink, so a faulty leader must not make this node allocate more than any
+         * real write could need. */
+        uint64_t plausible = space_budget_largest_charge(stored_bytes(node));
+        space_want(node, min_u64(frame->report.space.wanted_bytes, plausible));
+    }
+    if (node->role == RAFT_LEADER)
+        node_wake(node);
+}
+
+void charge_limit_run(struct node *node)
+{
+    struct charge_limit *limit = node->charge_limit;
+    uint32_t own_changes = space_last_sample(node)->changes;
+    if (node->role != RAFT_LEADER) {
+        *limit = (struct charge_limit){ 0 };
+        return;
+    }
+    if (node_now(node) >= limit->valid_until_ms || limit->own_changes != own_changes) {
+        limit->valid_until_ms = node_now(node) + node->config.heartbeat_ms;
+        limit->own_changes = own_changes;
+        combine_reports(node);
+    }
+    struct leader_facts leader = leader_facts(node);
+    limit->need = space_decide_need(&leader, limit->need, statemachine_compacted(node->sm));
+    limit->has_waiter = false;
+    limit->waiter_bytes = 0;
+}

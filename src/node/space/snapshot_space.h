@@ -1,0 +1,43 @@
+/* snapshot_space.h - keeps an outgoing snapshot or backup from taking the space that writes need.
+ *
+ * A snapshot is normally streamed from an open LMDB read transaction, which needs no disk space at
+ * first.  But the transaction pins each page that a later flush frees, so the state's file grows.
+ * When that gets expensive, the snapshot is *spooled*: written to a temporary file, so that the
+ * transaction can end.  If neither way leaves space for writes, the transfer is aborted. */
+#ifndef NODE_SPACE_SNAPSHOT_SPACE_H
+#define NODE_SPACE_SNAPSHOT_SPACE_H
+
+#include "../node_private.h"
+#include "space_decide.h"
+
+#include <holdfast/storage.h>
+
+/* The sender keeps one of these for each outgoing snapshot. */
+struct snapshot_space {
+    enum snapshot_hold held;
+    uint64_t size;
+    /* How often the state's file had been replaced when the snapshot was requested. */
+    uint64_t replacements;
+    uint64_t file_bytes;            /* The size of the state file that the snapshot reads. */
+    uint64_t pinned_at_start_bytes; /* The state's pinned bytes when the snapshot was ready. */
+    struct snapshot_job spool;
+};
+
+/* Call before submitting the SNAPSHOT_COPY job that creates the snapshot. */
+struct snapshot_space snapshot_space_begin(const struct node *node);
+/* Call when that SNAPSHOT_COPY job, `copy`, has succeeded. */
+void snapshot_space_on_created(struct node *node, struct snapshot_space *space,
+                               const struct snapshot_job *copy);
+/* Submits a SNAPSHOT_SPOOL job if that is due.  The job has the same `user` as the copy job. */
+void snapshot_space_run(struct node *node, struct snapshot_space *space);
+/* Call when the SNAPSHOT_SPOOL job has finished, whether it succeeded or not. */
+void snapshot_space_on_spooled(struct snapshot_space *space);
+
+/* Returns true if the snapshot still holds a read transaction on the state. */
+bool snapshot_space_pins(const struct snapshot_space *space);
+/* Returns true if writes need the snapshot's space, so that the transfer must be aborted.
+ * `is_receiver_stalled` is true if the follower or the backup client has stopped reading. */
+bool snapshot_space_is_needed(const struct node *node, const struct snapshot_space *space,
+                              bool is_receiver_stalled);
+
+#endif

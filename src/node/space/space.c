@@ -1,0 +1,340 @@
+/* space.c - keeps a node's space budget current, and acts on it.
+ *
+ * Each measurement computes the budgets of the log and of the state, asks the stores to allocate
+ * blocks ahead of their writes, and updates the report for the other members.  Measuring takes
+ * system calls, so it is not done for every write.  It is done once a second, after each flush and
+ * allocation, and after every 64 pages of writes. */
+#include "space.h"
+
+#include "../modes.h"
+#include "space_alarm.h"
+#include "space_budget.h"
+#include "space_decide.h"
+#include "space_facts.h"
+#include "space_measure.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/raft.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
+
+enum {
+    TICK_MS = 1000,
+    /* A flush that the store has blocked for this long means that the node is stalled. */
+    BLOCKED_FLUSH_MS = 1000,
+    /* A stall often ends by itself, so a node asks for a snapshot only after this time. */
+    STALL_BEFORE_SNAPSHOT_MS = 3000,
+};
+
+/* What the node remembers about the allocations of one store. */
+struct allocator {
+    struct store_demand demand;
+    uint64_t wanted_ms; /* When a waiting write last asked for `demand.wanted_bytes`. */
+    bool is_allocating; /* True if the last measurement asked the store to allocate. */
+};
+
+struct space {
+    struct space_sample sample;
+    struct space_alarm alarm;
+    uint64_t next_tick_ms;
+
+    struct allocator log_allocator;
+    struct log_budget log_budget;
+    uint64_t appended_bytes; /* The log space that was set aside since the last measurement. */
+
+    struct allocator state_allocator;
+    struct state_budget state_budget;
+    uint64_t measured_charged; /* The total of all charges at the last measurement. */
+    uint64_t measured_flushes; /* The number of flushes at the last measurement. */
+
+    uint64_t stalled_since_ms; /* When the current stall began; 0 if the node is not stalled. */
+    uint64_t unblocked_ms;     /* When a measurement last found no flush waiting for space. */
+};
+
+/* ---- measuring and allocating */
+
+static void sample_log(struct node *node)
+{
+    struct space *space = node->space;
+    struct space_sample *sample = &space->sample;
+    struct allocator *allocator = &space->log_allocator;
+    allocator->demand.recent_bytes += space->appended_bytes;
+    space->appended_bytes = 0;
+
+    struct log_facts facts = space_measure_log(node, &sample->log, allocator->demand);
+    struct log_budget budget = space_budget_log(&facts);
+
+    space->log_budget = budget;
+    sample->report.entry_bytes = budget.entry_bytes;
+    sample->log_free_bytes = budget.free_bytes;
+    sample->is_log_short = budget.is_short;
+    allocator->is_allocating = budget.allocate_bytes > 0;
+    if (allocator->is_allocating)
+        node->log->ops->allocate(node->log, budget.allocate_bytes);
+}
+
+static void sample_state(struct node *node)
+{
+    struct space *space = node->space;
+    struct space_sample *sample = &space->sample;
+    struct allocator *allocator = &space->state_allocator;
+    uint64_t charged = statemachine_account(node->sm).charged;
+    allocator->demand.recent_bytes += excess(charged, space->measured_charged);
+    space->measured_charged = charged;
+    space->measured_flushes = node->stats.flushes;
+
+    struct state_facts facts = space_measure_state(node, &sample->state, allocator->demand);
+    struct state_budget budget = space_budget_state(&facts);
+
+    space->state_budget = budget;
+    sample->report.charge_limit = budget.charge_limit;
+    sample->report.free_bytes = budget.free_bytes;
+    sample->report.wanted_bytes = allocator->demand.wanted_bytes;
+    sample->reserve_bytes = budget.reserve_bytes;
+    sample->step_bytes = space_budget_step(&facts.file);
+    sample->is_tight = budget.is_tight;
+    if (!facts.file.blocked)
+        space->unblocked_ms = sample->at_ms;
+    if (node->modes.installing) /* A snapshot is about to replace the file, so it need not grow. */
+        return;
+    allocator->is_allocating = budget.allocate_bytes > 0;
+    if (allocator->is_allocating)
+        node->state->ops->allocate(node->state, budget.allocate_bytes);
+}
+
+/* A witness stores neither entries nor keys.  It reports unlimited space, so that it never lowers
+ * what a majority has. */
+static void sample_witness(struct space_sample *sample)
+{
+    sample->report = (struct space_report){ .charge_limit = INT64_MAX,
+                                            .free_bytes = INT64_MAX,
+                                            .entry_bytes = INT64_MAX };
+    sample->state.space.disk_bytes = INT64_MAX;
+}
+
+const struct space_sample *space_sample_now(struct node *node)
+{
+    struct space *space = node->space;
+    struct space_sample *sample = &space->sample;
+    struct space_report before = sample->report;
+    sample->at_ms = node_now(node);
+    if (node_is_witness(node)) {
+        sample_witness(sample);
+        return sample;
+    }
+    sample_log(node);
+    sample_state(node);
+    /* A node that cannot apply entries must not count towards a majority that has space.  It offers
+     * its log only if no majority could commit a delete without it. */
+    if (node_is_out_of_space(node)) {
+        sample->report.free_bytes = 0;
+        if (!node->modes.logs_only)
+            sample->report.entry_bytes = 0;
+    }
+    space_alarm_on_sample(&space->alarm, node, sample);
+    if (space_decide_report(&sample->report, &before, sample->is_tight)) {
+        sample->changes++;
+        node_wake(node);
+    }
+    return sample;
+}
+
+/* After the file system has refused an allocation, its figure for free space is not trusted.  Only
+ * the next allocation can show that the blocks are usable, so measuring early would not help. */
+void space_refresh(struct node *node)
+{
+    if (!node->space->sample.state.space.was_refused)
+        space_sample_now(node);
+}
+
+const struct space_sample *space_last_sample(const struct node *node)
+{
+    return &node->space->sample;
+}
+
+/* Records that a write waits for `bytes` in one store.  Only the largest such request counts. */
+static void want(struct node *node, struct allocator *allocator, uint64_t bytes)
+{
+    if (bytes < allocator->demand.wanted_bytes)
+        return;
+    allocator->wanted_ms = node_now(node);
+    if (bytes == allocator->demand.wanted_bytes)
+        return;
+    allocator->demand.wanted_bytes = bytes;
+    space_sample_now(node);
+}
+
+void space_want(struct node *node, uint64_t charge)
+{
+    struct space *space = node->space;
+    want(node, &space->state_allocator, min_u64(charge, space->sample.state.map_bytes));
+}
+
+/* ---- the state */
+
+uint64_t space_limit_work(const struct node *node, uint64_t work, uint64_t entry_bytes)
+{
+    const struct space *space = node->space;
+    struct buffer_facts buffer = space_measure_buffer(node);
+    uint64_t rows = space_budget_rows(&space->sample.state, space->state_budget.flushable_bytes,
+                                      &buffer, entry_bytes);
+    return min_u64(work, rows * WORK_ROW_MIN);
+}
+
+bool space_wants_flush(const struct node *node)
+{
+    const struct space_sample *sample = &node->space->sample;
+    struct flush_facts facts = {
+        .free_bytes = excess(sample->report.free_bytes, sample->report.wanted_bytes),
+        .unflushed_charge = space_measure_unflushed_charge(node),
+        .history_bytes = statemachine_history_bytes(node->sm),
+        .has_unflushed_sweep = statemachine_swept(node->sm) > statemachine_durable_swept(node->sm),
+        .is_tight = sample->is_tight,
+        .is_log_short = sample->is_log_short,
+        .is_buffer_full = node->apply_waits || space_limit_work(node, 1, 0) == 0,
+    };
+    return space_decide_flush(&facts);
+}
+
+/* As long as there is something to flush, that flush may make space for the next entry.  So the
+ * node is stuck only if the flush itself does not fit, or if nothing is left to flush. */
+static bool cannot_apply(const struct node *node)
+{
+    const struct space *space = node->space;
+    if (statemachine_unsaved(node->sm) || statemachine_sealed(node->sm))
+        return space->sample.at_ms > space->unblocked_ms + BLOCKED_FLUSH_MS;
+    return node->apply_waits;
+}
+
+static bool cannot_store(const struct node *node)
+{
+    bool lacks_committed_entries =
+        node->role == RAFT_FOLLOWER && node->leader_commit > raft_last_index(node->raft);
+    return node->space->log_budget.is_full && lacks_committed_entries;
+}
+
+bool space_is_stalled(const struct node *node)
+{
+    return node->space->stalled_since_ms != 0;
+}
+
+/* If another process pins the free pages, the stall ends with that process, without a snapshot. */
+bool space_needs_snapshot(const struct node *node)
+{
+    const struct space *space = node->space;
+    return space_is_stalled(node) && space->alarm.pinned_by == 0 &&
+           node_now(node) >= space->stalled_since_ms + STALL_BEFORE_SNAPSHOT_MS;
+}
+
+/* ---- the log */
+
+static bool log_can_append(const struct space *space, uint64_t bytes)
+{
+    return space->appended_bytes + bytes <= space->log_budget.appendable_bytes;
+}
+
+bool space_take_for_log(struct node *node, uint64_t bytes)
+{
+    struct space *space = node->space;
+    const struct store_space *file = &space->sample.log.space;
+    bytes += file->page_bytes; /* The entries may leave most of their last page empty. */
+    /* While a reader pins pages, each commit uses up more space than its entries take. */
+    bool is_sample_outdated =
+        space->appended_bytes >= space_budget_step(file) || file->pinned_bytes > 0;
+    if (is_sample_outdated || !log_can_append(space, bytes))
+        space_sample_now(node);
+    if (!log_can_append(space, bytes)) {
+        want(node, &space->log_allocator, bytes);
+        return false;
+    }
+    space->appended_bytes += bytes;
+    return true;
+}
+
+/* Only new entries with commands need permission.  A leader's first entry and changes of the
+ * members are small, and the cluster cannot work without them, so they use the log's reserve. */
+bool space_accepts_entries(struct node *node, const struct record *records,
+                           const struct slice *bytes, uint32_t n)
+{
+    uint64_t size = 0;
+    for (uint32_t i = 0; i < n; i++)
+        if (records[i].kind == RAFT_DATA && records[i].index > node->commit)
+            size += bytes[i].size;
+    if (size == 0)
+        return true;
+    /* A stalled node may replace its state only by a snapshot from beyond the end of its log.  So
+     * it lets its log fall behind, unless no majority could commit without it. */
+    if (space_is_stalled(node) && !node->modes.logs_only)
+        return false;
+    return space_take_for_log(node, size);
+}
+
+/* ---- events */
+
+void space_start(struct node *node)
+{
+    if (node->space == NULL)
+        node->space = memory_new(sizeof *node->space);
+    space_alarm_on_new_state(&node->space->alarm);
+    node->space->measured_charged = statemachine_account(node->sm).charged;
+    space_sample_now(node);
+}
+
+uint64_t space_deadline(const struct node *node)
+{
+    return node->space->next_tick_ms;
+}
+
+static void age_demand(struct allocator *allocator, uint64_t now_ms)
+{
+    allocator->demand.recent_bytes /= 2;
+    if (now_ms >= allocator->wanted_ms + TICK_MS)
+        allocator->demand.wanted_bytes = 0;
+}
+
+void space_run(struct node *node)
+{
+    struct space *space = node->space;
+    uint64_t now_ms = node_now(node);
+    bool is_tick = now_ms >= space->next_tick_ms;
+    if (is_tick) {
+        space->next_tick_ms = now_ms + TICK_MS;
+        age_demand(&space->log_allocator, now_ms);
+        age_demand(&space->state_allocator, now_ms);
+        space_alarm_tick(&space->alarm, node, &space->sample);
+    }
+    bool is_stalled = !node->modes.installing && (cannot_apply(node) || cannot_store(node));
+    bool has_stall_changed = is_stalled != space_is_stalled(node);
+    if (has_stall_changed)
+        space->stalled_since_ms = is_stalled ? now_ms : 0;
+    bool has_charged_a_step = statemachine_account(node->sm).charged >=
+                              space->measured_charged + space->sample.step_bytes;
+    if (is_tick || has_stall_changed || has_charged_a_step)
+        space_sample_now(node);
+}
+
+void space_on_storage(struct node *node)
+{
+    const struct space *space = node->space;
+    bool may_have_grown =
+        space->log_allocator.is_allocating || space->state_allocator.is_allocating;
+    bool has_flushed = space->measured_flushes != node->stats.flushes;
+    bool may_have_dropped_entries = space->sample.is_log_short;
+    if (may_have_grown || has_flushed || may_have_dropped_entries)
+        space_sample_now(node);
+}
+
+void space_on_applied(struct node *node, const struct command_result *result)
+{
+    space_alarm_on_applied(&node->space->alarm, node, result);
+}
+
+void space_note_refusal(struct node *node)
+{
+    space_alarm_on_refusal(&node->space->alarm, node, &node->space->sample);
+}
+
+void space_status(const struct node *node, struct node_status *out)
+{
+    space_alarm_status(&node->space->alarm, node, &node->space->sample, out);
+}

@@ -1,0 +1,201 @@
+/* space_alarm.c - turns measurements of space into an alarm, warnings and a status.
+ *
+ * Free space jumps up and down with every flush.  So the alarm and the warning last a few seconds
+ * longer than their causes, and each is logged only when it begins and when it ends. */
+#include "space_alarm.h"
+
+#include "space_budget.h"
+#include "space_measure.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/err.h>
+#include <holdfast/log.h>
+#include <holdfast/raft.h>
+#include <holdfast/shortage.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
+
+#include <inttypes.h>
+
+enum {
+    OUTLAST_CAUSE_MS = 3000,
+    REPEAT_WARNING_MS = 10 * 60 * 1000,
+    /* The operator is warned when less than a fifth of the quota or of the disk is left. */
+    LOW_DIVISOR = 5,
+};
+
+/* ---- the alarm for the disk */
+
+/* Returns the pid of a reader that pins more of a store than that store has left, or 0. */
+static long pinning_process(const struct space_sample *sample)
+{
+    if (sample->log.space.pinned_bytes > sample->report.entry_bytes)
+        return sample->log.space.pinned_by;
+    if (sample->state.space.pinned_bytes > sample->report.free_bytes)
+        return sample->state.space.pinned_by;
+    return 0;
+}
+
+void space_alarm_on_sample(struct space_alarm *alarm, const struct node *node,
+                           const struct space_sample *sample)
+{
+    const struct space_report *report = &sample->report;
+    if (min_u64(report->free_bytes, report->entry_bytes) < sample->step_bytes)
+        alarm->until_ms = node_now(node) + OUTLAST_CAUSE_MS;
+    bool is_raised = node_now(node) < alarm->until_ms;
+    long pid = is_raised ? pinning_process(sample) : 0;
+    if (pid != 0 && pid != alarm->pinned_by)
+        log_error("a process reading the data directory is pinning free pages; writes are "
+                  "refused until it exits or finishes its read",
+                  "pid=%ld pinned=%" PRIu64 " todo=\"kill -9 %ld\"", pid,
+                  sample->log.space.pinned_bytes + sample->state.space.pinned_bytes, pid);
+    else if (is_raised && !alarm->is_raised)
+        log_error("this node or a majority is out of space",
+                  "free=%" PRIu64 " disk_free=%" PRIu64 " see=\"holdfast doctor\"",
+                  report->free_bytes, sample->state.space.disk_bytes);
+    else if (!is_raised && alarm->is_raised)
+        log_info("storage space is available again", "free=%" PRIu64, report->free_bytes);
+    alarm->is_raised = is_raised;
+    alarm->pinned_by = pid;
+}
+
+void space_alarm_on_refusal(struct space_alarm *alarm, const struct node *node,
+                            const struct space_sample *sample)
+{
+    alarm->until_ms = node_now(node) + OUTLAST_CAUSE_MS;
+    space_alarm_on_sample(alarm, node, sample);
+}
+
+/* ---- the alarm for the quota */
+
+static bool is_near_quota(const struct state_account *account)
+{
+    uint64_t warn_above = account->quota - account->quota / LOW_DIVISOR;
+    return account->quota > 0 && account->data_bytes > warn_above;
+}
+
+/* The data rarely meets the quota exactly, because the write that would exceed it is refused.  So
+ * the quota counts as used up from such a refusal until the data shrinks or the quota changes. */
+void space_alarm_on_applied(struct space_alarm *alarm, const struct node *node,
+                            const struct command_result *result)
+{
+    /* A refusal for lack of disk space has the same error, but says how many bytes were needed. */
+    bool is_refused_by_quota = result->err == ERR_NO_SPACE && result->needed_bytes == 0;
+    bool is_used_up = alarm->refused_quota != 0;
+    if (!is_refused_by_quota && !is_used_up)
+        return;
+    struct state_account account = statemachine_account(node->sm);
+    bool has_changed =
+        account.data_bytes < alarm->refused_data_bytes || account.quota != alarm->refused_quota;
+    if (is_refused_by_quota && is_near_quota(&account)) {
+        if (!is_used_up)
+            log_error("the quota is used up, writes are refused",
+                      "quota=%" PRIu64 " data=%" PRIu64 " see=\"holdfast usage\"", account.quota,
+                      account.data_bytes);
+        alarm->refused_data_bytes = min_u64(account.data_bytes, account.quota);
+        alarm->refused_quota = account.quota;
+    } else if (is_used_up && has_changed) {
+        log_info("the quota is no longer used up", "quota=%" PRIu64 " data=%" PRIu64, account.quota,
+                 account.data_bytes);
+        alarm->refused_quota = 0;
+    }
+}
+
+void space_alarm_on_new_state(struct space_alarm *alarm)
+{
+    alarm->refused_quota = 0;
+}
+
+/* ---- the status */
+
+static bool is_disk_low(const struct space_sample *sample, const struct state_account *account)
+{
+    /* A fifth of the whole is left when the free space is a quarter of what the keys take. */
+    uint64_t keys_bytes = account->data_bytes + account->durable.prepaid;
+    uint64_t warn_below = max_u64(keys_bytes / (LOW_DIVISOR - 1), DISK_RESERVE_BYTES);
+    /* The node never allocates the disk's last megabytes, so another program must have done so. */
+    bool is_disk_exhausted = store_usable_disk_bytes(&sample->state.space) < LOG_LEAVES_DISK_BYTES;
+    return sample->report.free_bytes < warn_below || is_disk_exhausted;
+}
+
+void space_alarm_status(const struct space_alarm *alarm, const struct node *node,
+                        const struct space_sample *sample, struct node_status *out)
+{
+    const struct log_stats *log = &sample->log;
+    const struct state_stats *state = &sample->state;
+    struct state_account account = statemachine_account(node->sm);
+    out->data_bytes = account.data_bytes;
+    out->history_bytes = statemachine_history_bytes(node->sm);
+    out->reusable_bytes =
+        excess(state->space.allocated_bytes, state->used_bytes + state->space.pinned_bytes);
+    out->free_bytes = excess(sample->report.free_bytes, space_measure_unflushed_charge(node));
+    out->file_bytes = log->space.file_bytes + state->space.file_bytes;
+    out->unused_bytes = excess(out->file_bytes, log->used_bytes + state->used_bytes);
+
+    bool is_quota_logged = account.charge_limit != CHARGE_LIMIT_UNSET;
+    out->quota = is_quota_logged ? account.quota : node->config.quota;
+    out->at_quota = alarm->refused_quota > 0 || (out->quota > 0 && out->data_bytes >= out->quota);
+    bool does_quota_end_first = excess(out->quota, out->data_bytes) <= sample->report.free_bytes;
+    out->near_quota = is_near_quota(&account) && does_quota_end_first;
+
+    out->no_space = alarm->is_raised || out->at_quota;
+    out->space_low = is_disk_low(sample, &account) || is_near_quota(&account);
+    out->pinned_by = alarm->pinned_by;
+    /* SHORTAGE_BLOCKS is the default, so the store that knows a more specific cause is reported. */
+    if (alarm->is_raised || is_disk_low(sample, &account))
+        out->shortage =
+            state->space.shortage != SHORTAGE_BLOCKS ? state->space.shortage : log->space.shortage;
+}
+
+/* ---- warnings */
+
+static void warn_if_low(struct space_alarm *alarm, const struct node_status *status,
+                        uint64_t now_ms)
+{
+    if (!status->space_low) {
+        if (alarm->low_ms == 0 || now_ms < alarm->low_ms + OUTLAST_CAUSE_MS)
+            return;
+        log_info("space is no longer low", "data=%" PRIu64 " free=%" PRIu64 " quota=%" PRIu64,
+                 status->data_bytes, status->free_bytes, status->quota);
+        alarm->low_ms = 0;
+        alarm->next_disk_warning_ms = 0;
+        alarm->next_quota_warning_ms = 0;
+        return;
+    }
+    alarm->low_ms = now_ms;
+    uint64_t *next_warning_ms =
+        status->near_quota ? &alarm->next_quota_warning_ms : &alarm->next_disk_warning_ms;
+    if (now_ms < *next_warning_ms)
+        return;
+    *next_warning_ms = now_ms + REPEAT_WARNING_MS;
+    log_warn("space is running low",
+             "cause=%s data=%" PRIu64 " free=%" PRIu64 " quota=%" PRIu64 " see=\"holdfast doctor\"",
+             status->near_quota ? "quota" : "disk", status->data_bytes, status->free_bytes,
+             status->quota);
+}
+
+static void warn_if_quotas_differ(struct space_alarm *alarm, const struct node *node)
+{
+    struct state_account logged = statemachine_account(node->sm);
+    bool knows_leaders_quota = logged.charge_limit != CHARGE_LIMIT_UNSET &&
+                               statemachine_applied_term(node->sm) == node->term;
+    if (!knows_leaders_quota)
+        return;
+    bool differ = logged.quota != node->config.quota && node->role != RAFT_LEADER;
+    if (differ && !alarm->quotas_differ)
+        log_warn("this node's --quota differs from the leader's, and applies once it leads",
+                 "quota=%" PRIu64 " leader_quota=%" PRIu64, node->config.quota, logged.quota);
+    else if (!differ && alarm->quotas_differ)
+        log_info("this node's --quota no longer differs from the leader's", "quota=%" PRIu64,
+                 node->config.quota);
+    alarm->quotas_differ = differ;
+}
+
+void space_alarm_tick(struct space_alarm *alarm, const struct node *node,
+                      const struct space_sample *sample)
+{
+    struct node_status status;
+    space_alarm_status(alarm, node, sample, &status);
+    warn_if_low(alarm, &status, node_now(node));
+    warn_if_quotas_differ(alarm, node);
+}

@@ -1,0 +1,62 @@
+/* space_measure.c - asks the stores and the state machine for their sizes, and makes sure that the
+ * answers describe the same moment. */
+#include "space_measure.h"
+
+#include "../replication/log_writer.h"
+#include "../replication/outbox.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/statemachine.h>
+
+struct log_facts space_measure_log(const struct node *node, struct log_stats *stats,
+                                   struct store_demand demand)
+{
+    node->log->ops->stats(node->log, stats);
+    return (struct log_facts){ .file = stats->space,
+                               .used_bytes = stats->used_bytes,
+                               .unwritten_bytes = log_writer_bytes_behind(node, node->durable),
+                               .batch_bytes = APPEND_BYTES_MAX,
+                               .demand = demand };
+}
+
+/* The writer thread commits a flush before the state machine learns of it.  In between, the store
+ * reports the new pages while their charges still count as unflushed, so the same writes would be
+ * counted twice.  Therefore the size from before the flush is kept until the flush is delivered.
+ *
+ * On a copy-on-write file system, the store reports its pages in use as part of its allocated
+ * bytes.  If the flush has freed pages, `used_bytes` must shrink along with the allocated bytes. */
+static uint64_t used_bytes_during_flush(const struct state_stats *now, uint64_t used_before)
+{
+    return now->space.copies_on_write ? min_u64(used_before, now->used_bytes) : used_before;
+}
+
+struct state_facts space_measure_state(const struct node *node, struct state_stats *stats,
+                                       struct store_demand demand)
+{
+    uint64_t used_before = stats->used_bytes;
+    node->state->ops->stats(node->state, stats);
+    if (statemachine_sealed(node->sm))
+        stats->used_bytes = used_bytes_during_flush(stats, used_before);
+    struct buffer_facts buffer = space_measure_buffer(node);
+    return (struct state_facts){ .file = stats->space,
+                                 .used_bytes = stats->used_bytes,
+                                 .flushed = statemachine_account(node->sm).durable,
+                                 .unflushed_charge = space_measure_unflushed_charge(node),
+                                 .rewritten_bytes = buffer_rewritten_bytes(&buffer.open, stats),
+                                 .demand = demand };
+}
+
+struct buffer_facts space_measure_buffer(const struct node *node)
+{
+    struct state_account account = statemachine_account(node->sm);
+    struct buffer_facts facts;
+    statemachine_buffer_usage(node->sm, &facts.open, &facts.sealed);
+    facts.chargeable_bytes = excess(account.charge_limit, account.charged);
+    return facts;
+}
+
+uint64_t space_measure_unflushed_charge(const struct node *node)
+{
+    struct state_account account = statemachine_account(node->sm);
+    return excess(account.charged, account.durable.charged);
+}

@@ -1,0 +1,26 @@
+/* space_measure.h - the first step of space management (docs/internals/SPACE.md): collects facts
+ * from the two stores, the disk and the state machine.  These functions decide nothing. */
+#ifndef NODE_SPACE_SPACE_MEASURE_H
+#define NODE_SPACE_SPACE_MEASURE_H
+
+#include "../node_private.h"
+#include "space_facts.h"
+
+#include <holdfast/storage.h>
+
+/* Refreshes `stats` from the log store, and returns the facts that the log's budget needs. */
+struct log_facts space_measure_log(const struct node *node, struct log_stats *stats,
+                                   struct store_demand demand);
+
+/* Refreshes `stats` from the state store, and returns the facts that the state's budget needs.
+ * `stats` must hold the previous measurement, whose `used_bytes` is kept during a flush. */
+struct state_facts space_measure_state(const struct node *node, struct state_stats *stats,
+                                       struct store_demand demand);
+
+/* Reads only memory, so it is cheap enough to call for every log entry. */
+struct buffer_facts space_measure_buffer(const struct node *node);
+
+/* Returns the sum of the charges of the writes that are applied but not flushed. */
+uint64_t space_measure_unflushed_charge(const struct node *node);
+
+#endif
