@@ -3,10 +3,10 @@
 #define HOLDFAST_BACKUP_FILE_H
 
 #include <holdfast/err.h>
+#include <holdfast/snapshot_info.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/storage.h>
 #include <holdfast/when.h>
-#include <holdfast/wire.h>
 
 enum { BACKUP_MESSAGE_MAX = 2 * STORAGE_MESSAGE_MAX };
 

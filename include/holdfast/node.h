@@ -14,9 +14,12 @@
 #define HOLDFAST_NODE_H
 
 #include <holdfast/auth.h>
+#include <holdfast/configuration.h>
 #include <holdfast/err.h>
 #include <holdfast/histogram.h>
 #include <holdfast/limits.h>
+#include <holdfast/member_report.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/obstacle.h>
 #include <holdfast/op.h>
 #include <holdfast/peer.h>
@@ -25,7 +28,6 @@
 #include <holdfast/shortage.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/storage.h>
-#include <holdfast/wire.h>
 
 struct node_peer {
     raft_id id;

@@ -21,13 +21,19 @@
 
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
+#include <holdfast/command_lease.h>
+#include <holdfast/command_result.h>
+#include <holdfast/configuration.h>
 #include <holdfast/err.h>
 #include <holdfast/kv.h>
+#include <holdfast/leader_view.h>
+#include <holdfast/log_record.h>
+#include <holdfast/member_change.h>
 #include <holdfast/raft.h>
 #include <holdfast/shortage.h>
+#include <holdfast/snapshot_info.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/when.h>
-#include <holdfast/wire.h>
 
 #include <bsd/sys/queue.h>
 #include <stdatomic.h>
@@ -395,8 +401,8 @@ struct op {
  * acknowledged before their submission.  Backups, INFO and STATUS are checked immediately
  * against the local state; to check against the latest, submit a BARRIER with that `need` first.
  *
- * An OP_WRITE with a command from wire.h (command_encode_role, ...) changes roles and tokens, even
- * if auth is off. */
+ * An OP_WRITE with a command from command_auth.h (command_encode_role, ...) changes roles and
+ * tokens, even if auth is off. */
 
 /* Frees all that the op owns, and zeroes the union.  The rest of the header stays. */
 void op_clear(struct op *op);

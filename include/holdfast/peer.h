@@ -7,9 +7,10 @@
 #define HOLDFAST_PEER_H
 
 #include <holdfast/blob.h>
+#include <holdfast/envelope.h>
 #include <holdfast/err.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/raft.h>
-#include <holdfast/wire.h>
 
 /* Each lane is a connection of its own, so that small frames never queue behind large ones. */
 enum lane {

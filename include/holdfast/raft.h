@@ -77,7 +77,8 @@ struct raft_members {
     bool joint;
     bool bootstrapping; /* the first members of a cluster with an empty log: each decision needs all
                            of them.  The first entry records their incarnations */
-    uint16_t version; /* the cluster version (wire.h); the core only ensures that it never falls */
+    uint16_t version;   /* the cluster version (cluster_version.h); the core only ensures that it
+                           never falls */
     struct raft_member {
         raft_id id;
         bool voter;     /* (joint: in the new configuration.)  false: a learner, which gets the log

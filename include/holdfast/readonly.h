@@ -9,10 +9,11 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
+#include <holdfast/log_record.h>
 #include <holdfast/raft.h>
+#include <holdfast/snapshot_info.h>
 #include <holdfast/storage.h>
 #include <holdfast/verify.h>
-#include <holdfast/wire.h>
 
 /* ---- Listing a data directory */
 

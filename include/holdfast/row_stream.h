@@ -9,9 +9,9 @@
 #define HOLDFAST_ROW_STREAM_H
 
 #include <holdfast/blob.h>
+#include <holdfast/checksum.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
-#include <holdfast/wire.h>
 
 #define ROW_STREAM_MAGIC "HOLDFAST"
 

@@ -14,13 +14,18 @@
 
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
+#include <holdfast/command.h>
+#include <holdfast/command_lease.h>
+#include <holdfast/command_program.h>
+#include <holdfast/command_result.h>
+#include <holdfast/configuration.h>
 #include <holdfast/err.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
+#include <holdfast/log_record.h>
 #include <holdfast/raft.h>
 #include <holdfast/storage.h>
 #include <holdfast/when.h>
-#include <holdfast/wire.h>
 
 struct statemachine;
 
@@ -405,7 +410,7 @@ bool statemachine_admits(const struct statemachine *sm, const struct command *co
 /* The same, and its roles allow every operation of this program.  Reads no keys. */
 bool statemachine_permits(const struct statemachine *sm, const struct command *command);
 
-/* Each role and token as the command that made it: role_decode, token_decode (wire.h). */
+/* Each role and token as the command that made it: role_decode, token_decode (command_auth.h). */
 struct auth_list {
     bool own;          /* input: only the caller's own token, if any, and its roles */
     struct slice user; /* with `own`, only for CREDENTIAL_NODE: the token of this name instead */

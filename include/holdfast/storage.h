@@ -15,9 +15,10 @@
 #include <holdfast/err.h>
 #include <holdfast/job_queue.h>
 #include <holdfast/limits.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/raft.h>
 #include <holdfast/shortage.h>
-#include <holdfast/wire.h>
+#include <holdfast/snapshot_info.h>
 
 /* This is LMDB's usual page size.  Use it only for estimates, because a file may have another. */
 enum { PAGE_BYTES = 4096 };

@@ -9,8 +9,8 @@
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/row_stream.h>
+#include <holdfast/snapshot_info.h>
 #include <holdfast/storage.h>
-#include <holdfast/wire.h>
 
 /* The checks that need the state machine.  src/storage cannot call the state machine, so the caller
  * passes them in, usually as node_state_checks. */

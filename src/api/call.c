@@ -14,7 +14,12 @@
 #include <holdfast/api.h>
 #include <holdfast/auth.h>
 #include <holdfast/budget.h>
+#include <holdfast/command.h>
+#include <holdfast/command_header.h>
+#include <holdfast/command_program.h>
+#include <holdfast/command_result.h>
 #include <holdfast/err.h>
+#include <holdfast/frame.h>
 #include <holdfast/overload.h>
 
 #include <stdlib.h>

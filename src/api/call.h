@@ -24,13 +24,14 @@
 #include "task_queue.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/command_idempotency.h>
 #include <holdfast/http.h>
+#include <holdfast/member_change.h>
 #include <holdfast/node.h>
 #include <holdfast/op.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/trace.h>
 #include <holdfast/when.h>
-#include <holdfast/wire.h>
 
 /* What a client must prove before a route's handler runs.  request_checks.c enforces it. */
 enum route_needs {

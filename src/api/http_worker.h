@@ -17,6 +17,7 @@
 
 #include <holdfast/api.h>
 #include <holdfast/budget.h>
+#include <holdfast/command_program.h>
 #include <holdfast/err.h>
 #include <holdfast/histogram.h>
 #include <holdfast/http.h>
@@ -24,7 +25,6 @@
 #include <holdfast/node.h>
 #include <holdfast/storage.h>
 #include <holdfast/trace.h>
-#include <holdfast/wire.h>
 
 struct call;
 struct route;

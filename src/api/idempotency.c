@@ -11,10 +11,11 @@
 #include "problem.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/checksum.h>
+#include <holdfast/command_idempotency.h>
 #include <holdfast/err.h>
 #include <holdfast/http.h>
 #include <holdfast/limits.h>
-#include <holdfast/wire.h>
 
 static struct slice header(const struct call *call, const char *name)
 {

@@ -8,11 +8,12 @@
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/auth.h>
+#include <holdfast/command_program.h>
+#include <holdfast/command_result.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
 #include <holdfast/lock_key.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/wire.h>
 
 #include <string.h>
 #include <sys/param.h>

@@ -5,6 +5,7 @@
  * is never silently ignored. */
 #include "parameters.h"
 
+#include <holdfast/checksum.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
 #include <holdfast/pattern.h>

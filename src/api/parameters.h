@@ -6,10 +6,10 @@
 #include "problem.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/command_program.h>
 #include <holdfast/http.h>
 #include <holdfast/op.h>
 #include <holdfast/when.h>
-#include <holdfast/wire.h>
 
 /* Each query parameter has one bit, and each route lists the bits that it accepts.  The bits are
  * macros because an enum could hold only 31 of them. */

@@ -10,6 +10,8 @@
 
 #include <holdfast/admission.h>
 #include <holdfast/auth.h>
+#include <holdfast/command.h>
+#include <holdfast/command_program.h>
 #include <holdfast/histogram.h>
 #include <holdfast/limits.h>
 #include <holdfast/log.h>

@@ -7,11 +7,11 @@
 #include "problem.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/command_result.h>
 #include <holdfast/err.h>
 #include <holdfast/http.h>
 #include <holdfast/json.h>
 #include <holdfast/node.h>
-#include <holdfast/wire.h>
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -28,8 +28,14 @@
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/cluster_version.h>
+#include <holdfast/command.h>
+#include <holdfast/command_header.h>
+#include <holdfast/configuration.h>
 #include <holdfast/err.h>
+#include <holdfast/frame.h>
 #include <holdfast/log.h>
+#include <holdfast/log_record.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/panic.h>
 #include <holdfast/statemachine.h>
 

@@ -6,9 +6,9 @@
 #include "node_private.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/envelope.h>
 #include <holdfast/peer.h>
 #include <holdfast/raft.h>
-#include <holdfast/wire.h>
 
 /* Checks the sender that `envelope` names, and handles the encoded messages in `frames`, which
  * point into `body`. If the sender is refused, writes the reason to `why` (REFUSAL_MAX bytes). */

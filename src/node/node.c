@@ -50,7 +50,10 @@
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
+#include <holdfast/command.h>
+#include <holdfast/command_result.h>
 #include <holdfast/log.h>
+#include <holdfast/log_record.h>
 #include <holdfast/panic.h>
 
 #include <inttypes.h>

@@ -5,6 +5,7 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/cluster_version.h>
+#include <holdfast/command.h>
 #include <holdfast/log.h>
 #include <holdfast/statemachine.h>
 

@@ -12,10 +12,11 @@
 
 #include "node_private.h"
 
+#include <holdfast/frame.h>
 #include <holdfast/limits.h>
+#include <holdfast/member_report.h>
 #include <holdfast/peer.h>
 #include <holdfast/raft.h>
-#include <holdfast/wire.h>
 
 /* A ring buffer of the last few measurements of one latency.  Unused slots are 0. */
 enum { TIMINGS = 5 };

@@ -26,15 +26,17 @@
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
+#include <holdfast/command.h>
+#include <holdfast/configuration.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
+#include <holdfast/member_report.h>
 #include <holdfast/node.h>
 #include <holdfast/panic.h>
 #include <holdfast/peer.h>
 #include <holdfast/raft.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/text.h>
-#include <holdfast/wire.h>
 
 #include <stdio.h>
 #include <string.h>

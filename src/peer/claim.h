@@ -17,8 +17,8 @@
 #define PEER_CLAIM_H
 
 #include <holdfast/blob.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/raft.h>
-#include <holdfast/wire.h>
 
 struct claim {
     uint64_t process;    /* the signer's random number; 0: there is no claim */

@@ -4,11 +4,12 @@
 
 #include <holdfast/clock.h>
 #include <holdfast/cluster_version.h>
+#include <holdfast/envelope.h>
 #include <holdfast/err.h>
 #include <holdfast/log.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/panic.h>
 #include <holdfast/tls.h>
-#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <stdio.h>

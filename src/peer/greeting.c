@@ -2,10 +2,11 @@
 #include "greeting.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/envelope.h>
 #include <holdfast/err.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/peer.h>
 #include <holdfast/text.h>
-#include <holdfast/wire.h>
 
 #include <stdio.h>
 #include <string.h>

@@ -16,16 +16,17 @@
 #include <holdfast/address.h>
 #include <holdfast/blob.h>
 #include <holdfast/clock.h>
+#include <holdfast/envelope.h>
 #include <holdfast/err.h>
 #include <holdfast/http_client.h>
 #include <holdfast/limits.h>
 #include <holdfast/log.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/panic.h>
 #include <holdfast/peer.h>
 #include <holdfast/raft.h>
 #include <holdfast/text.h>
 #include <holdfast/tls.h>
-#include <holdfast/wire.h>
 
 #include <endian.h>
 #include <event2/bufferevent.h>

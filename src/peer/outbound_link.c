@@ -17,10 +17,10 @@
 #include "own_claim.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/envelope.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
 #include <holdfast/tls.h>
-#include <holdfast/wire.h>
 
 #include <endian.h>
 #include <event2/bufferevent.h>

@@ -11,6 +11,7 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/clock.h>
+#include <holdfast/envelope.h>
 #include <holdfast/err.h>
 #include <holdfast/http.h>
 #include <holdfast/limits.h>
@@ -19,7 +20,6 @@
 #include <holdfast/panic.h>
 #include <holdfast/peer.h>
 #include <holdfast/raft.h>
-#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -6,6 +6,7 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/clock.h>
+#include <holdfast/envelope.h>
 #include <holdfast/limits.h>
 #include <holdfast/log.h>
 #include <holdfast/node.h>
@@ -14,7 +15,6 @@
 #include <holdfast/peer.h>
 #include <holdfast/raft.h>
 #include <holdfast/text.h>
-#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -20,6 +20,7 @@
 #include <holdfast/http.h>
 #include <holdfast/limits.h>
 #include <holdfast/log.h>
+#include <holdfast/member_change.h>
 #include <holdfast/memory_limit.h>
 #include <holdfast/node.h>
 #include <holdfast/op.h>
@@ -33,7 +34,6 @@
 #include <holdfast/tls.h>
 #include <holdfast/trace.h>
 #include <holdfast/values.h>
-#include <holdfast/wire.h>
 
 #include <errno.h>
 #include <event2/event.h>

@@ -9,11 +9,15 @@
 #include "txn/program.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/command.h>
+#include <holdfast/command_header.h>
+#include <holdfast/command_idempotency.h>
+#include <holdfast/command_result.h>
 #include <holdfast/err.h>
+#include <holdfast/log_record.h>
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/wire.h>
 
 /* Each call decodes the whole command again, and the first also authorizes each step.  This is
  * charged after the call's work, so that the smallest budget still makes progress. */

@@ -15,12 +15,18 @@
 #include <holdfast/arithmetic.h>
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
+#include <holdfast/command.h>
+#include <holdfast/command_auth.h>
+#include <holdfast/command_idempotency.h>
+#include <holdfast/command_import.h>
+#include <holdfast/command_lease.h>
+#include <holdfast/command_program.h>
+#include <holdfast/command_result.h>
 #include <holdfast/err.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/storage.h>
-#include <holdfast/wire.h>
 
 enum {
     /* Any stored result may exceed the charge limit by this much.  The fixed overdrafts come out of

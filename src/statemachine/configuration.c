@@ -17,7 +17,10 @@
 #include "statemachine_private.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/checksum.h>
 #include <holdfast/cluster_version.h>
+#include <holdfast/command.h>
+#include <holdfast/configuration.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
 #include <holdfast/panic.h>
@@ -25,7 +28,6 @@
 #include <holdfast/statemachine.h>
 #include <holdfast/storage.h>
 #include <holdfast/text.h>
-#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,8 +1,8 @@
 /* idempotency.c - stores the results of commands with an idempotency key, and returns them for
  * retries.
  *
- * All results are in memory as well as in TABLE_IDEMPOTENCY (wire.h).  A result is dropped when its
- * client acknowledges it or its window has passed; it is never evicted.
+ * All results are in memory as well as in TABLE_IDEMPOTENCY (command_idempotency.h).  A result is
+ * dropped when its client acknowledges it or its window has passed; it is never evicted.
  *
  * Windows are measured by a separate clock, which adds up the time between entries of the same
  * term.  So a new leader whose wall clock is an hour ahead ends no window.
@@ -15,13 +15,17 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/budget.h>
+#include <holdfast/command.h>
+#include <holdfast/command_header.h>
+#include <holdfast/command_idempotency.h>
+#include <holdfast/command_result.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
+#include <holdfast/log_record.h>
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/storage.h>
-#include <holdfast/wire.h>
 
 #include <stdlib.h>
 

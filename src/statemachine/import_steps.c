@@ -8,11 +8,14 @@
 #include "statemachine_private.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/command_import.h>
+#include <holdfast/command_lease.h>
+#include <holdfast/command_program.h>
+#include <holdfast/command_result.h>
 #include <holdfast/err.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -6,15 +6,17 @@
 
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
+#include <holdfast/command.h>
+#include <holdfast/command_program.h>
 #include <holdfast/err.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
+#include <holdfast/log_record.h>
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/storage.h>
 #include <holdfast/when.h>
-#include <holdfast/wire.h>
 
 static enum err end_read(struct statemachine *sm, enum err err)
 {

@@ -6,13 +6,13 @@
 #include "statemachine_private.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/command.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/storage.h>
-#include <holdfast/wire.h>
 
 #include <string.h>
 

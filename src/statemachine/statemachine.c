@@ -9,6 +9,7 @@
 #include "mvcc/write_buffer.h"
 #include "statemachine_private.h"
 
+#include <holdfast/checksum.h>
 #include <holdfast/panic.h>
 #include <holdfast/text.h>
 

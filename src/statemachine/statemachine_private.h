@@ -14,12 +14,20 @@
 
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
+#include <holdfast/checksum.h>
+#include <holdfast/command.h>
+#include <holdfast/command_idempotency.h>
+#include <holdfast/command_import.h>
+#include <holdfast/command_lease.h>
+#include <holdfast/command_program.h>
+#include <holdfast/command_result.h>
+#include <holdfast/configuration.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
+#include <holdfast/log_record.h>
 #include <holdfast/raft.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/storage.h>
-#include <holdfast/wire.h>
 
 #include <endian.h>
 

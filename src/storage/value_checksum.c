@@ -2,8 +2,8 @@
  * table and the key, so a misplaced value is detected like a changed one. */
 #include "value_checksum.h"
 
+#include <holdfast/checksum.h>
 #include <holdfast/panic.h>
-#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -7,12 +7,14 @@
 
 #include <holdfast/backup_file.h>
 #include <holdfast/blob.h>
+#include <holdfast/checksum.h>
 #include <holdfast/clock.h>
 #include <holdfast/command_line.h>
 #include <holdfast/err.h>
 #include <holdfast/file_user.h>
 #include <holdfast/limits.h>
 #include <holdfast/node.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/options.h>
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
@@ -24,7 +26,6 @@
 #include <holdfast/tools.h>
 #include <holdfast/values.h>
 #include <holdfast/when.h>
-#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <stdio.h>

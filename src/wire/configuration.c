@@ -3,15 +3,13 @@
  *
  * The Raft core uses a decoded configuration without further checks.  So this file must reject
  * everything that would break the core's assumptions. */
+#include <holdfast/configuration.h>
+
 #include "cursor.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/cluster_version.h>
-#include <holdfast/err.h>
-#include <holdfast/limits.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/panic.h>
-#include <holdfast/raft.h>
-#include <holdfast/wire.h>
 
 #include <string.h>
 

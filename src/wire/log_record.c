@@ -3,14 +3,15 @@
  * The checksum is stored between the header's other fields and the payload.  So it is computed in
  * two steps, and the checksum of those fields is the seed for the payload.  The entry's index is
  * the first seed, so a record that is read under the wrong index fails the check. */
+#include <holdfast/log_record.h>
+
 #include "cursor.h"
 
-#include <holdfast/blob.h>
-#include <holdfast/err.h>
-#include <holdfast/limits.h>
+#include <holdfast/checksum.h>
+#include <holdfast/command.h>
+#include <holdfast/command_program.h>
+#include <holdfast/configuration.h>
 #include <holdfast/panic.h>
-#include <holdfast/raft.h>
-#include <holdfast/wire.h>
 
 enum { CHECKSUM_SIZE = 8, CHECKED_HEADER_SIZE = RECORD_HEADER_SIZE - CHECKSUM_SIZE };
 

@@ -1,7 +1,6 @@
 /* member_report.c - looks up a peer in a member's measurements, and names the kinds of health.
  * frame.c encodes the reports. */
-#include <holdfast/raft.h>
-#include <holdfast/wire.h>
+#include <holdfast/member_report.h>
 
 uint32_t measured_round_trip_us(const struct measurements *measured, raft_id peer)
 {

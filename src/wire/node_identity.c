@@ -3,13 +3,13 @@
  *
  * A command with an invalid name or address does not decode, so all nodes must agree on what is
  * valid.  The checks therefore use no Unicode tables, which differ between library versions. */
+#include <holdfast/node_identity.h>
+
 #include "cursor.h"
 
-#include <holdfast/blob.h>
+#include <holdfast/checksum.h>
 #include <holdfast/limits.h>
 #include <holdfast/panic.h>
-#include <holdfast/raft.h>
-#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <stdio.h>

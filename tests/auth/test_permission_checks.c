@@ -2,6 +2,9 @@
 #include "src/storage/memory/memory_disk.h"
 #include "tests/statemachine/statemachine_fixture.h"
 
+#include <holdfast/command_auth.h>
+#include <holdfast/command_header.h>
+
 #include <stdlib.h>
 
 /* Of permissions on keys, written as "r app/" (prefix), "w =key". */

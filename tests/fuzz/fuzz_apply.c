@@ -6,6 +6,9 @@
 #include "tests/storage/memory_faults.h"
 #include "tests/statemachine/statemachine_fixture.h"
 
+#include <holdfast/command_auth.h>
+#include <holdfast/command_header.h>
+
 enum { ENTRIES_MAX = 400, RAW_MAX = 32 };
 
 /* The assertions of the support code end here: there is no runner. */

@@ -7,6 +7,7 @@
 #include "tests/fuzz/rest_server.h"
 
 #include <holdfast/base64.h>
+#include <holdfast/command_auth.h>
 #include <holdfast/values.h>
 #include <stdio.h>
 #include <sys/socket.h>

@@ -8,8 +8,8 @@
 #include "tests/fuzz/fuzz.h"
 
 #include <holdfast/admission.h>
+#include <holdfast/command_auth.h>
 #include <holdfast/values.h>
-#include <holdfast/wire.h>
 
 static void check_header(const char *header)
 {

@@ -3,7 +3,9 @@
  * What is accepted is within limits and encodes to the very same bytes. */
 #include "tests/fuzz/fuzz.h"
 
-#include "src/wire/frame/frame.h"
+#include <holdfast/checksum.h>
+
+#include "src/wire/frame/frame_private.h"
 
 static void check_records(const struct frame *frame)
 {

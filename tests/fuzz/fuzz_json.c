@@ -7,6 +7,9 @@
 #include "src/api/rest/json_reader.h"
 #include "tests/fuzz/fuzz.h"
 
+#include <holdfast/command.h>
+#include <holdfast/limits.h>
+
 #include <unistr.h>
 
 static void check_problem(const struct problem *problem)

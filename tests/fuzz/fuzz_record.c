@@ -2,7 +2,11 @@
  * are its index. */
 #include "tests/fuzz/fuzz.h"
 
-#include <holdfast/wire.h>
+#include <holdfast/checksum.h>
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
+#include <holdfast/log_record.h>
+#include <holdfast/raft.h>
 
 enum { INDEX_SIZE = 8 };
 

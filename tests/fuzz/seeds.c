@@ -3,7 +3,11 @@
 #include "tests/fuzz/fuzz.h"
 #include "tests/wire/wire_fixture.h"
 
+#include <holdfast/auth.h>
 #include <holdfast/cluster_version.h>
+#include <holdfast/command_auth.h>
+#include <holdfast/command_header.h>
+#include <holdfast/envelope.h>
 
 #include <sys/stat.h>
 

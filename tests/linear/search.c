@@ -2,7 +2,7 @@
 #include "tests/linear/history.h"
 
 #include <holdfast/blob.h>
-#include <holdfast/wire.h>
+#include <holdfast/checksum.h>
 
 #include <stdlib.h>
 #include <string.h>

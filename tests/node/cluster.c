@@ -1,6 +1,7 @@
 /* cluster.c - a discrete-event loop for several real nodes.  It provides their host, a network with
  * delay, loss and duplicates, and memory disks that complete writes in virtual time. */
 #include <holdfast/cluster_version.h>
+#include <holdfast/frame.h>
 #include <holdfast/panic.h>
 
 #include <stdio.h>

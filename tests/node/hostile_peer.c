@@ -1,7 +1,19 @@
 /* hostile_peer.c - generates well-formed frames with hostile contents.  Numbers are mostly close to
  * those observed in real traffic, and sometimes extreme. */
 #include <holdfast/cluster_version.h>
+#include <holdfast/command.h>
+#include <holdfast/command_program.h>
+#include <holdfast/command_result.h>
+#include <holdfast/configuration.h>
+#include <holdfast/err.h>
+#include <holdfast/frame.h>
+#include <holdfast/leader_view.h>
+#include <holdfast/limits.h>
+#include <holdfast/log_record.h>
+#include <holdfast/member_change.h>
+#include <holdfast/member_report.h>
 #include <holdfast/panic.h>
+#include <holdfast/snapshot_info.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -4,7 +4,8 @@
 #ifndef SUPPORT_HOSTILE_PEER_H
 #define SUPPORT_HOSTILE_PEER_H
 
-#include <holdfast/wire.h>
+#include <holdfast/blob.h>
+#include <holdfast/raft.h>
 
 enum { HOSTILE_OBSERVED = 64, HOSTILE_IDS = 8 };
 

@@ -4,6 +4,7 @@
 #include "tests/node/cluster.h"
 
 #include <holdfast/cluster_version.h>
+#include <holdfast/frame.h>
 #include <holdfast/log.h>
 
 #include <check.h>

@@ -2,7 +2,8 @@
  * changing lookups, late or lost replies, and nodes that see different sets. */
 #include "src/server/bootstrap/discover.h"
 
-#include <holdfast/wire.h>
+#include <holdfast/node_identity.h>
+#include <holdfast/raft.h>
 
 #include <check.h>
 #include <stdio.h>

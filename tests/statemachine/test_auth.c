@@ -2,6 +2,9 @@
  * crash, and when it is fed the log again.  The entry's index is also its time. */
 #include "statemachine_fixture.h"
 
+#include <holdfast/command_auth.h>
+#include <holdfast/command_header.h>
+
 static struct blob *role_of(const char *name, enum auth_access access, const char *prefix)
 {
     static struct auth_role role;

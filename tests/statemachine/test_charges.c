@@ -1,6 +1,9 @@
 /* test_charges.c - both sides of each rule of the charge limit and the quota. */
 #include "statemachine_fixture.h"
 
+#include <holdfast/command_auth.h>
+#include <holdfast/command_header.h>
+
 enum {
     RESULT_OVERDRAFT = 512 * 1024,
     DELETE_OVERDRAFT = 768 * 1024,

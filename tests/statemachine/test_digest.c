@@ -6,6 +6,7 @@
 #include "tests/storage/memory_faults.h"
 
 #include <holdfast/cluster_version.h>
+#include <holdfast/command_auth.h>
 
 /* The digest, after a full scan has confirmed it. */
 static uint64_t digest_of(struct machine *m)

@@ -1,6 +1,9 @@
 /* test_idempotency.c - idempotency keys: repetitions, windows, bounds, crashes. */
 #include "statemachine_fixture.h"
 
+#include <holdfast/checksum.h>
+#include <holdfast/command_header.h>
+
 enum { WINDOW_MS = 10 * 1000, HOUR_MS = 3600 * 1000, MIB = 1024 * 1024 };
 
 static struct blob *keyed(const char *key, const char *done, uint32_t window_ms, struct kv_op op)

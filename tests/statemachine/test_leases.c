@@ -3,6 +3,9 @@
 #include "src/storage/memory/memory_disk.h"
 #include "statemachine_fixture.h"
 
+#include <holdfast/command_auth.h>
+#include <holdfast/command_header.h>
+
 static const struct command_result *grant(struct machine *m, uint64_t id)
 {
     return machine_apply(m, command_encode_lease(&(struct lease_info){ .id = id, .ttl_ms = 5000 }));

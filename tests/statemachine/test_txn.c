@@ -1,6 +1,9 @@
 /* test_txn.c - transactions: comparisons with the state before, one of two branches, counters, lists. */
 #include "statemachine_fixture.h"
 
+#include <holdfast/command_auth.h>
+#include <holdfast/command_header.h>
+
 /* ---- short forms */
 
 static struct kv_op compare(const char *key, enum kv_aspect aspect, enum kv_relation relation, uint64_t number)

@@ -2,8 +2,17 @@
 #ifndef HOLDFAST_TESTS_UNKNOWN_ENTRIES_H
 #define HOLDFAST_TESTS_UNKNOWN_ENTRIES_H
 
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
 #include <holdfast/cluster_version.h>
-#include <holdfast/wire.h>
+#include <holdfast/command.h>
+#include <holdfast/command_auth.h>
+#include <holdfast/command_header.h>
+#include <holdfast/command_lease.h>
+#include <holdfast/command_program.h>
+#include <holdfast/configuration.h>
+#include <holdfast/log_record.h>
+#include <holdfast/raft.h>
 
 enum { UNKNOWN_COMMANDS = 7, UNKNOWN_ENTRIES = UNKNOWN_COMMANDS + 5 };
 

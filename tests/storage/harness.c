@@ -3,6 +3,7 @@
 #include "harness.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/log_record.h>
 #include <holdfast/verify.h>
 
 #include <ftw.h>

@@ -5,6 +5,8 @@
 #include "state_file.h"
 #include "tests/statemachine/statemachine_fixture.h"
 
+#include <holdfast/command_header.h>
+
 #include <inttypes.h>
 #include <sys/param.h>
 

@@ -3,6 +3,8 @@
 #include "harness.h"
 #include "tests/storage/memory_faults.h"
 
+#include <holdfast/log_record.h>
+
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -4,6 +4,8 @@
 #include "src/storage/lmdb/log_row.h"
 #include "tests/storage/memory_faults.h"
 
+#include <holdfast/log_record.h>
+
 #include <lmdb.h>
 
 #include <fcntl.h>

@@ -4,6 +4,8 @@
 #include "crash.h"
 #include "harness.h"
 
+#include <holdfast/checksum.h>
+
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>

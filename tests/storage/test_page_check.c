@@ -5,6 +5,8 @@
 #include "src/storage/lmdb_internals/page_check.h"
 #include "harness.h"
 
+#include <holdfast/checksum.h>
+
 #include <lmdb.h>
 
 #include <fcntl.h>

@@ -4,6 +4,8 @@
 #include "workload.h"
 #include "harness.h"
 
+#include <holdfast/log_record.h>
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>

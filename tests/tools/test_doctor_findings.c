@@ -1,8 +1,6 @@
 /* test_doctor_findings.c - the findings that holdfast doctor derives from observations of a cluster. */
 #include "src/tools/doctor/doctor.h"
 
-#include <holdfast/wire.h>
-
 #include <check.h>
 #include <stdlib.h>
 

@@ -1,7 +1,11 @@
 /* test_inspect_output.c - entries, items, bytes, times and sizes as inspect prints them. */
 #include "src/tools/inspect/inspect.h"
 
+#include <holdfast/auth.h>
 #include <holdfast/cluster_version.h>
+#include <holdfast/command_auth.h>
+#include <holdfast/command_header.h>
+#include <holdfast/configuration.h>
 #include <holdfast/text.h>
 
 #include <check.h>

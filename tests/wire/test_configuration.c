@@ -1,6 +1,7 @@
 /* test_configuration.c - configurations and changes of the members survive encoding and
  * decoding, and what contradicts itself never reaches the core. */
 #include <holdfast/cluster_version.h>
+#include <holdfast/configuration.h>
 
 #include "wire_fixture.h"
 

@@ -5,6 +5,9 @@
  * behind the checksum are the only defence. */
 #include "wire_fixture.h"
 
+#include <holdfast/checksum.h>
+#include <holdfast/envelope.h>
+
 static struct frame_scratch scratch;
 static struct kv_op ops[PROGRAM_OPS_MAX];
 static struct kv_result results[PROGRAM_OPS_MAX];

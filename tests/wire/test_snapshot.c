@@ -2,6 +2,8 @@
  * what no node sends is refused. */
 #include "wire_fixture.h"
 
+#include <holdfast/checksum.h>
+
 static struct frame_scratch scratch;
 
 enum { FRAMES = 6 };

@@ -2,6 +2,12 @@
  * decoding. */
 #include "wire_fixture.h"
 
+#include <holdfast/auth.h>
+#include <holdfast/command_auth.h>
+#include <holdfast/command_header.h>
+#include <holdfast/envelope.h>
+#include <holdfast/node_identity.h>
+
 /* ---- records */
 
 static void expect_record(const struct record *record)

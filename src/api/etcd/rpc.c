@@ -10,11 +10,11 @@
 #include "message.h"
 
 #include <holdfast/auth.h>
+#include <holdfast/command_result.h>
 #include <holdfast/err.h>
 #include <holdfast/histogram.h>
 #include <holdfast/json.h>
 #include <holdfast/op.h>
-#include <holdfast/wire.h>
 
 #include <event2/event.h>
 #include <src/api/etcd/etcd.pb-c.h>

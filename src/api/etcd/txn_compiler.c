@@ -16,6 +16,7 @@
 #include "rpc.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/command_result.h>
 #include <holdfast/grpc.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>

@@ -1,4 +1,5 @@
-/* txn_compiler.h - etcd's transactions as flat lists of operations (programs, see wire.h). */
+/* txn_compiler.h - etcd's transactions as flat lists of operations (programs, see
+ * command_program.h). */
 #ifndef API_ETCD_TXN_COMPILER_H
 #define API_ETCD_TXN_COMPILER_H
 
@@ -6,7 +7,7 @@
 #include "arena.h"
 #include "errors.h"
 
-#include <holdfast/wire.h>
+#include <holdfast/command_program.h>
 
 #include <src/api/etcd/etcd.pb-c.h>
 

@@ -10,10 +10,10 @@
 #include <holdfast/err.h>
 #include <holdfast/histogram.h>
 #include <holdfast/http.h>
+#include <holdfast/leader_view.h>
 #include <holdfast/node.h>
 #include <holdfast/peer.h>
 #include <holdfast/trace.h>
-#include <holdfast/wire.h>
 
 /* Everything that one request for statistics gathers, from the node and from all threads. */
 struct collected {

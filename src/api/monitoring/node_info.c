@@ -14,7 +14,9 @@
 #include <holdfast/err.h>
 #include <holdfast/json.h>
 #include <holdfast/limits.h>
+#include <holdfast/member_report.h>
 #include <holdfast/node.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/obstacle.h>
 #include <holdfast/op.h>
 #include <holdfast/overload.h>
@@ -24,7 +26,6 @@
 #include <holdfast/storage.h>
 #include <holdfast/text.h>
 #include <holdfast/tls.h>
-#include <holdfast/wire.h>
 
 #include <event2/event.h>
 #include <stdio.h>

@@ -16,13 +16,14 @@
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/histogram.h>
+#include <holdfast/leader_view.h>
 #include <holdfast/limits.h>
+#include <holdfast/member_report.h>
 #include <holdfast/node.h>
 #include <holdfast/obstacle.h>
 #include <holdfast/overload.h>
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
-#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <math.h>

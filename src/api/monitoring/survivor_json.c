@@ -6,7 +6,7 @@
 #include <holdfast/json_tree.h>
 #include <holdfast/limits.h>
 #include <holdfast/node.h>
-#include <holdfast/wire.h>
+#include <holdfast/node_identity.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>

@@ -5,10 +5,10 @@
 #include "../call.h"
 
 #include <holdfast/api.h>
+#include <holdfast/frame.h>
 #include <holdfast/http.h>
 #include <holdfast/op.h>
 #include <holdfast/trace.h>
-#include <holdfast/wire.h>
 
 #include <string.h>
 

@@ -10,11 +10,13 @@
 #include "kv_response.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/command.h>
+#include <holdfast/command_program.h>
+#include <holdfast/command_result.h>
 #include <holdfast/err.h>
 #include <holdfast/http.h>
 #include <holdfast/json.h>
 #include <holdfast/kv.h>
-#include <holdfast/wire.h>
 
 #include <cjson/cJSON.h>
 

@@ -6,7 +6,7 @@
 #include "../problem.h"
 
 #include <holdfast/blob.h>
-#include <holdfast/wire.h>
+#include <holdfast/command_program.h>
 
 #include <cjson/cJSON.h>
 

@@ -4,9 +4,9 @@
 #include "cursor.h"
 
 #include <holdfast/base64.h>
+#include <holdfast/checksum.h>
 #include <holdfast/err.h>
 #include <holdfast/panic.h>
-#include <holdfast/wire.h>
 
 #include <string.h>
 

@@ -15,13 +15,14 @@
 #include <holdfast/admission.h>
 #include <holdfast/api.h>
 #include <holdfast/blob.h>
+#include <holdfast/command_program.h>
+#include <holdfast/command_result.h>
 #include <holdfast/err.h>
 #include <holdfast/http.h>
 #include <holdfast/json.h>
 #include <holdfast/limits.h>
 #include <holdfast/op.h>
 #include <holdfast/when.h>
-#include <holdfast/wire.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>

@@ -15,12 +15,14 @@
 #include <holdfast/admission.h>
 #include <holdfast/api.h>
 #include <holdfast/blob.h>
+#include <holdfast/command.h>
+#include <holdfast/command_lease.h>
+#include <holdfast/command_result.h>
 #include <holdfast/err.h>
 #include <holdfast/http.h>
 #include <holdfast/json.h>
 #include <holdfast/op.h>
 #include <holdfast/text.h>
-#include <holdfast/wire.h>
 
 #include <cjson/cJSON.h>
 

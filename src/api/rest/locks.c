@@ -23,6 +23,9 @@
 #include <holdfast/api.h>
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
+#include <holdfast/command_idempotency.h>
+#include <holdfast/command_lease.h>
+#include <holdfast/command_result.h>
 #include <holdfast/err.h>
 #include <holdfast/http.h>
 #include <holdfast/json.h>
@@ -30,7 +33,6 @@
 #include <holdfast/limits.h>
 #include <holdfast/lock_key.h>
 #include <holdfast/op.h>
-#include <holdfast/wire.h>
 
 #include <cjson/cJSON.h>
 #include <string.h>

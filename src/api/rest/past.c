@@ -14,6 +14,8 @@
 
 #include <holdfast/api.h>
 #include <holdfast/blob.h>
+#include <holdfast/command.h>
+#include <holdfast/command_result.h>
 #include <holdfast/err.h>
 #include <holdfast/http.h>
 #include <holdfast/json.h>
@@ -24,7 +26,6 @@
 #include <holdfast/text.h>
 #include <holdfast/values.h>
 #include <holdfast/when.h>
-#include <holdfast/wire.h>
 
 #include <cjson/cJSON.h>
 

@@ -15,11 +15,13 @@
 
 #include <holdfast/api.h>
 #include <holdfast/blob.h>
+#include <holdfast/command_idempotency.h>
+#include <holdfast/command_program.h>
+#include <holdfast/command_result.h>
 #include <holdfast/err.h>
 #include <holdfast/json.h>
 #include <holdfast/op.h>
 #include <holdfast/when.h>
-#include <holdfast/wire.h>
 
 #include <cjson/cJSON.h>
 #include <inttypes.h>

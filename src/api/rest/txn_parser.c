@@ -9,9 +9,9 @@
 #include "batch_parser.h"
 #include "json_reader.h"
 
+#include <holdfast/command_program.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
-#include <holdfast/wire.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>

@@ -14,13 +14,13 @@
 
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
+#include <holdfast/command_auth.h>
 #include <holdfast/err.h>
 #include <holdfast/json.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/op.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/wire.h>
 
 #include <stdlib.h>
 

@@ -15,6 +15,7 @@
 #include "watch_format.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/command_result.h>
 #include <holdfast/err.h>
 #include <holdfast/http.h>
 #include <holdfast/json.h>
@@ -25,7 +26,6 @@
 #include <holdfast/pattern.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/text.h>
-#include <holdfast/wire.h>
 
 #include <string.h>
 

@@ -19,6 +19,10 @@
 
 #include <holdfast/admission.h>
 #include <holdfast/auth.h>
+#include <holdfast/command.h>
+#include <holdfast/command_auth.h>
+#include <holdfast/command_program.h>
+#include <holdfast/command_result.h>
 #include <holdfast/err.h>
 #include <holdfast/http.h>
 #include <holdfast/json_tree.h>
@@ -26,7 +30,6 @@
 #include <holdfast/limits.h>
 #include <holdfast/op.h>
 #include <holdfast/text.h>
-#include <holdfast/wire.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>

@@ -17,13 +17,13 @@
 
 #include <holdfast/admission.h>
 #include <holdfast/blob.h>
+#include <holdfast/command_result.h>
 #include <holdfast/err.h>
 #include <holdfast/http.h>
 #include <holdfast/log.h>
 #include <holdfast/op.h>
 #include <holdfast/overload.h>
 #include <holdfast/values.h>
-#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <string.h>

@@ -17,10 +17,10 @@
 #include <holdfast/auth.h>
 #include <holdfast/base64.h>
 #include <holdfast/blob.h>
+#include <holdfast/checksum.h>
 #include <holdfast/err.h>
 #include <holdfast/http.h>
 #include <holdfast/json.h>
-#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -10,7 +10,7 @@
 #include "../peers.h"
 
 #include <holdfast/log.h>
-#include <holdfast/wire.h>
+#include <holdfast/member_report.h>
 
 #include <inttypes.h>
 

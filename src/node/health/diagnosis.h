@@ -11,8 +11,8 @@
 #define NODE_HEALTH_DIAGNOSIS_H
 
 #include <holdfast/limits.h>
+#include <holdfast/member_report.h>
 #include <holdfast/raft.h>
-#include <holdfast/wire.h>
 
 struct member_sample {
     raft_id id;

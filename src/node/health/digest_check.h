@@ -7,8 +7,8 @@
 
 #include "../node_private.h"
 
+#include <holdfast/frame.h>
 #include <holdfast/raft.h>
-#include <holdfast/wire.h>
 
 /* Call at startup, and again when a snapshot has replaced the state. */
 void digest_start(struct node *node);

@@ -20,9 +20,11 @@
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
+#include <holdfast/configuration.h>
 #include <holdfast/histogram.h>
 #include <holdfast/limits.h>
 #include <holdfast/log.h>
+#include <holdfast/member_report.h>
 #include <holdfast/peer.h>
 
 #include <inttypes.h>

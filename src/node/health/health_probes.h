@@ -10,9 +10,9 @@
 
 #include "../node_private.h"
 
+#include <holdfast/frame.h>
 #include <holdfast/node.h>
 #include <holdfast/raft.h>
-#include <holdfast/wire.h>
 
 void probes_start(struct node *node);
 /* Measures this node and sends its reports, when they are due. */

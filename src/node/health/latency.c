@@ -20,8 +20,8 @@
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
 #include <holdfast/log.h>
+#include <holdfast/member_report.h>
 #include <holdfast/raft.h>
-#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <string.h>

@@ -23,6 +23,7 @@
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
 #include <holdfast/log.h>
+#include <holdfast/member_report.h>
 
 #include <inttypes.h>
 

@@ -5,8 +5,8 @@
 
 #include "../node_private.h"
 
+#include <holdfast/configuration.h>
 #include <holdfast/raft.h>
-#include <holdfast/wire.h>
 
 /* Why a leader wants to hand over. The reasons up to YIELD_STOPPING are routine, and the later ones
  * are logged as warnings. */

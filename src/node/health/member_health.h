@@ -8,8 +8,8 @@
 
 #include "../node_private.h"
 
+#include <holdfast/member_report.h>
 #include <holdfast/raft.h>
-#include <holdfast/wire.h>
 
 /* Returns the health that this node reports to the other members: the worst condition that
  * applies. */

@@ -17,7 +17,7 @@
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
-#include <holdfast/wire.h>
+#include <holdfast/member_report.h>
 
 struct probation {
     /* How many more quick writes in a row the disk must complete. 0 means that the disk is

@@ -22,10 +22,11 @@
 #include "../replication/log_writer.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/checksum.h>
 #include <holdfast/log.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/raft.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -15,7 +15,11 @@
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
+#include <holdfast/command_result.h>
+#include <holdfast/configuration.h>
 #include <holdfast/err.h>
+#include <holdfast/member_change.h>
+#include <holdfast/member_report.h>
 #include <holdfast/peer.h>
 
 #include <stdio.h>

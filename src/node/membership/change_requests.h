@@ -4,9 +4,9 @@
 
 #include "../node_private.h"
 
+#include <holdfast/frame.h>
 #include <holdfast/op.h>
 #include <holdfast/raft.h>
-#include <holdfast/wire.h>
 
 void change_submit(struct node *node, struct op *op);
 void change_run(struct node *node);

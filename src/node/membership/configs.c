@@ -9,7 +9,9 @@
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/cluster_version.h>
+#include <holdfast/command_header.h>
 #include <holdfast/log.h>
+#include <holdfast/log_record.h>
 #include <holdfast/node.h>
 #include <holdfast/panic.h>
 #include <holdfast/statemachine.h>

@@ -14,10 +14,11 @@
 #include "../node_private.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/command.h>
+#include <holdfast/configuration.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
 #include <holdfast/raft.h>
-#include <holdfast/wire.h>
 
 struct configs {
     struct config_at {

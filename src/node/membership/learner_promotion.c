@@ -12,11 +12,11 @@
 #include "member_plan.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/configuration.h>
 #include <holdfast/err.h>
 #include <holdfast/log.h>
 #include <holdfast/raft.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/wire.h>
 
 #include <inttypes.h>
 

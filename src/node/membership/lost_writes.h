@@ -4,9 +4,10 @@
 
 #include "../node_private.h"
 
+#include <holdfast/frame.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/raft.h>
 #include <holdfast/storage.h>
-#include <holdfast/wire.h>
 
 void lost_start(struct node *node);
 /* Copies the data directory's secret key.  False: the key is not durable yet. */

@@ -13,7 +13,9 @@
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
 #include <holdfast/limits.h>
+#include <holdfast/member_report.h>
 #include <holdfast/node.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/text.h>
 

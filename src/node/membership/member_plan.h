@@ -4,9 +4,10 @@
 
 #include "../node_private.h"
 
+#include <holdfast/configuration.h>
 #include <holdfast/err.h>
+#include <holdfast/member_change.h>
 #include <holdfast/raft.h>
-#include <holdfast/wire.h>
 
 struct plan {
     struct configuration to;

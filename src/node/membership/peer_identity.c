@@ -12,7 +12,9 @@
 #include "split_guard.h"
 
 #include <holdfast/cluster_version.h>
+#include <holdfast/configuration.h>
 #include <holdfast/log.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/raft.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/storage.h>

@@ -4,8 +4,8 @@
 
 #include "../node_private.h"
 
+#include <holdfast/envelope.h>
 #include <holdfast/peer.h>
-#include <holdfast/wire.h>
 
 /* Unless it is accepted, `why` (REFUSAL_MAX bytes) gets a message. */
 enum verdict identity_check(struct node *node, const struct envelope *envelope, char *why);

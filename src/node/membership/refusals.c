@@ -6,12 +6,13 @@
 #include "configs.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/configuration.h>
 #include <holdfast/limits.h>
 #include <holdfast/log.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/peer.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/storage.h>
-#include <holdfast/wire.h>
 
 #include <string.h>
 

@@ -3,6 +3,7 @@
 
 #include "configs.h"
 
+#include <holdfast/checksum.h>
 #include <holdfast/statemachine.h>
 
 uint64_t roster_checksum(const struct node *node)

@@ -9,8 +9,8 @@
 #include "../node_private.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/member_report.h>
 #include <holdfast/raft.h>
-#include <holdfast/wire.h>
 
 uint64_t roster_checksum(const struct node *node);
 /* The roster for the reply to this report, or NULL.  The caller owns it. */

@@ -8,9 +8,12 @@
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
+#include <holdfast/command.h>
+#include <holdfast/configuration.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
 #include <holdfast/log.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/peer.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/storage.h>

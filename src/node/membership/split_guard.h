@@ -2,7 +2,8 @@
  *
  * `holdfast recover` and `restore` make a new cluster, and cannot reach the members of the old one.
  * If a majority of those returns, both clusters accept writes and grant the same locks.  So a node
- * that refuses another cluster's member names its own lineage (wire.h), and that member decides:
+ * that refuses another cluster's member names its own lineage (node_identity.h), and that member
+ * decides:
  *
  *   what answers at a voter's configured address     this member
  *   an older or unrelated cluster                    ignores it
@@ -25,9 +26,9 @@
 
 #include "../node_private.h"
 
+#include <holdfast/envelope.h>
 #include <holdfast/node.h>
 #include <holdfast/raft.h>
-#include <holdfast/wire.h>
 
 void split_start(struct node *node); /* restores a fence that an earlier run has recorded */
 void split_run(struct node *node);

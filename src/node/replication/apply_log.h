@@ -9,10 +9,11 @@
 #include "../node_private.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/command_result.h>
+#include <holdfast/log_record.h>
 #include <holdfast/raft.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/storage.h>
-#include <holdfast/wire.h>
 
 /* Call at startup, and again when a snapshot has replaced the state. */
 void apply_start(struct node *node);

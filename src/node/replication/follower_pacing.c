@@ -16,7 +16,7 @@
 #include "../moving_average.h"
 
 #include <holdfast/arithmetic.h>
-#include <holdfast/wire.h>
+#include <holdfast/configuration.h>
 
 /* A follower that lacks more entries than this does not count as quick. */
 enum { LAG_MAX = 16 * 1024 };

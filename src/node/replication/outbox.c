@@ -13,9 +13,9 @@
 #include "log_writer.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/frame.h>
 #include <holdfast/panic.h>
 #include <holdfast/peer.h>
-#include <holdfast/wire.h>
 
 #include <string.h>
 

@@ -11,6 +11,7 @@
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
+#include <holdfast/checksum.h>
 #include <holdfast/err.h>
 #include <holdfast/statemachine.h>
 

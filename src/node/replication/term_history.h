@@ -15,8 +15,8 @@
 #include "../node_private.h"
 
 #include <holdfast/raft.h>
+#include <holdfast/snapshot_info.h>
 #include <holdfast/storage.h>
-#include <holdfast/wire.h>
 
 enum {
     TERM_ROWS_MAX = 32,

@@ -7,10 +7,12 @@
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
 #include <holdfast/cluster_version.h>
+#include <holdfast/command.h>
+#include <holdfast/command_header.h>
+#include <holdfast/command_program.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/wire.h>
 
 #include <stdio.h>
 #include <string.h>

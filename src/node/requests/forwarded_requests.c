@@ -13,7 +13,10 @@
 #include "writes.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/command_result.h>
+#include <holdfast/configuration.h>
 #include <holdfast/err.h>
+#include <holdfast/member_change.h>
 #include <holdfast/node.h>
 #include <holdfast/op.h>
 #include <holdfast/peer.h>

@@ -4,8 +4,8 @@
 
 #include "../node_private.h"
 
+#include <holdfast/frame.h>
 #include <holdfast/raft.h>
-#include <holdfast/wire.h>
 
 void forwarded_on_write(struct node *node, raft_id from, const struct frame *frame);
 void forwarded_on_change(struct node *node, raft_id from, const struct frame *frame);

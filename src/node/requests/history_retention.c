@@ -15,13 +15,13 @@
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
+#include <holdfast/command.h>
 #include <holdfast/err.h>
 #include <holdfast/log.h>
 #include <holdfast/node.h>
 #include <holdfast/op.h>
 #include <holdfast/raft.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/wire.h>
 
 #include <inttypes.h>
 

@@ -10,8 +10,11 @@
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
+#include <holdfast/configuration.h>
 #include <holdfast/err.h>
+#include <holdfast/leader_view.h>
 #include <holdfast/limits.h>
+#include <holdfast/member_report.h>
 #include <holdfast/peer.h>
 #include <holdfast/statemachine.h>
 

@@ -24,10 +24,13 @@
 #include <holdfast/arithmetic.h>
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
+#include <holdfast/command.h>
+#include <holdfast/command_lease.h>
+#include <holdfast/command_program.h>
+#include <holdfast/command_result.h>
 #include <holdfast/err.h>
 #include <holdfast/raft.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/wire.h>
 
 #include <stdlib.h>
 

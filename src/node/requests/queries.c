@@ -15,10 +15,10 @@
 #include <holdfast/arithmetic.h>
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
+#include <holdfast/command_result.h>
 #include <holdfast/kv.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/when.h>
-#include <holdfast/wire.h>
 
 enum {
     LARGE_VALUE = 64 * 1024,

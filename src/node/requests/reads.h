@@ -6,9 +6,9 @@
 #include "../node_private.h"
 
 #include <holdfast/err.h>
+#include <holdfast/frame.h>
 #include <holdfast/op.h>
 #include <holdfast/raft.h>
-#include <holdfast/wire.h>
 
 void reads_start(struct node *node);
 void reads_submit(struct node *node, struct op *op);

@@ -26,6 +26,9 @@
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/budget.h>
+#include <holdfast/command.h>
+#include <holdfast/command_header.h>
+#include <holdfast/command_program.h>
 #include <holdfast/histogram.h>
 #include <holdfast/limits.h>
 #include <holdfast/memory_limit.h>

@@ -5,10 +5,12 @@
 #include "../node_private.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/command_result.h>
 #include <holdfast/err.h>
+#include <holdfast/frame.h>
+#include <holdfast/log_record.h>
 #include <holdfast/op.h>
 #include <holdfast/raft.h>
-#include <holdfast/wire.h>
 
 #include <stdlib.h>
 

@@ -28,13 +28,16 @@
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
+#include <holdfast/configuration.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
 #include <holdfast/log.h>
+#include <holdfast/member_report.h>
 #include <holdfast/panic.h>
 #include <holdfast/peer.h>
 #include <holdfast/progress.h>
 #include <holdfast/shortage.h>
+#include <holdfast/snapshot_info.h>
 #include <holdfast/statemachine.h>
 
 #include <inttypes.h>

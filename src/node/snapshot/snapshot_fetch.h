@@ -4,10 +4,10 @@
 
 #include "../node_private.h"
 
+#include <holdfast/frame.h>
 #include <holdfast/node.h>
 #include <holdfast/raft.h>
 #include <holdfast/storage.h>
-#include <holdfast/wire.h>
 
 void fetch_start(struct node *node);
 void fetch_fini(struct node *node);

@@ -20,6 +20,7 @@
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
+#include <holdfast/configuration.h>
 #include <holdfast/err.h>
 #include <holdfast/histogram.h>
 #include <holdfast/limits.h>
@@ -27,6 +28,7 @@
 #include <holdfast/panic.h>
 #include <holdfast/peer.h>
 #include <holdfast/progress.h>
+#include <holdfast/snapshot_info.h>
 #include <holdfast/statemachine.h>
 
 #include <inttypes.h>

@@ -5,11 +5,11 @@
 
 #include "../node_private.h"
 
+#include <holdfast/frame.h>
 #include <holdfast/node.h>
 #include <holdfast/op.h>
 #include <holdfast/raft.h>
 #include <holdfast/storage.h>
-#include <holdfast/wire.h>
 
 void sender_start(struct node *node);
 void sender_fini(struct node *node); /* backups end with ERR_SHUTTING_DOWN */

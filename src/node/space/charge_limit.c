@@ -13,7 +13,10 @@
 #include "space_sample.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/command.h>
+#include <holdfast/configuration.h>
 #include <holdfast/limits.h>
+#include <holdfast/member_report.h>
 #include <holdfast/statemachine.h>
 
 /* All fields are zero on a node that is not the leader. */

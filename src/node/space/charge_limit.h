@@ -9,9 +9,9 @@
 #include "../node_private.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/frame.h>
 #include <holdfast/op.h>
 #include <holdfast/raft.h>
-#include <holdfast/wire.h>
 
 void charge_limit_start(struct node *node);
 

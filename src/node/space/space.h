@@ -18,8 +18,9 @@
 #include "space_sample.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/command_result.h>
+#include <holdfast/log_record.h>
 #include <holdfast/node.h>
-#include <holdfast/wire.h>
 
 /* Call at startup, and again after a snapshot has replaced the state. */
 void space_start(struct node *node);

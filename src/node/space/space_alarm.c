@@ -10,6 +10,7 @@
 #include <holdfast/arithmetic.h>
 #include <holdfast/err.h>
 #include <holdfast/log.h>
+#include <holdfast/member_report.h>
 #include <holdfast/raft.h>
 #include <holdfast/shortage.h>
 #include <holdfast/statemachine.h>

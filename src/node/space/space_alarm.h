@@ -7,8 +7,8 @@
 #include "../node_private.h"
 #include "space_sample.h"
 
+#include <holdfast/command_result.h>
 #include <holdfast/node.h>
-#include <holdfast/wire.h>
 
 /* A zeroed struct is a node without an alarm or a warning. */
 struct space_alarm {

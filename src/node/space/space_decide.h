@@ -8,8 +8,8 @@
 
 #include "space_quorum.h"
 
+#include <holdfast/member_report.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/wire.h>
 
 #include <stdbool.h>
 #include <stdint.h>

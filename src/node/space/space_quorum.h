@@ -7,7 +7,7 @@
 #ifndef NODE_SPACE_SPACE_QUORUM_H
 #define NODE_SPACE_SPACE_QUORUM_H
 
-#include <holdfast/wire.h>
+#include <holdfast/member_report.h>
 
 #include <stdbool.h>
 #include <stdint.h>

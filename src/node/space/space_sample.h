@@ -3,8 +3,8 @@
 #ifndef NODE_SPACE_SPACE_SAMPLE_H
 #define NODE_SPACE_SPACE_SAMPLE_H
 
+#include <holdfast/member_report.h>
 #include <holdfast/storage.h>
-#include <holdfast/wire.h>
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -17,10 +17,10 @@
 #include <holdfast/limits.h>
 #include <holdfast/log.h>
 #include <holdfast/lookup.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/options.h>
 #include <holdfast/panic.h>
 #include <holdfast/values.h>
-#include <holdfast/wire.h>
 
 #include <cjson/cJSON.h>
 #include <event2/event.h>

@@ -27,10 +27,10 @@
 #include "discover.h"
 
 #include <holdfast/limits.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/raft.h>
 #include <holdfast/text.h>
 #include <holdfast/values.h>
-#include <holdfast/wire.h>
 
 #include <stdio.h>
 #include <stdlib.h>

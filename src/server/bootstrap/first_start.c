@@ -9,12 +9,12 @@
 #include <holdfast/log.h>
 #include <holdfast/memory_limit.h>
 #include <holdfast/node.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/options.h>
 #include <holdfast/raft.h>
 #include <holdfast/server.h>
 #include <holdfast/storage.h>
 #include <holdfast/values.h>
-#include <holdfast/wire.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -19,11 +19,11 @@
 #include <holdfast/limits.h>
 #include <holdfast/log.h>
 #include <holdfast/node.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/options.h>
 #include <holdfast/storage.h>
 #include <holdfast/text.h>
 #include <holdfast/values.h>
-#include <holdfast/wire.h>
 
 #include <cjson/cJSON.h>
 #include <inttypes.h>

@@ -8,11 +8,11 @@
 #include <holdfast/clock.h>
 #include <holdfast/json_tree.h>
 #include <holdfast/log.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/panic.h>
 #include <holdfast/peer.h>
 #include <holdfast/text.h>
 #include <holdfast/tls.h>
-#include <holdfast/wire.h>
 
 #include <cjson/cJSON.h>
 #include <event2/event.h>

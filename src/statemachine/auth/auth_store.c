@@ -18,13 +18,18 @@
 #include <holdfast/arithmetic.h>
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
+#include <holdfast/checksum.h>
+#include <holdfast/command.h>
+#include <holdfast/command_auth.h>
+#include <holdfast/command_program.h>
+#include <holdfast/command_result.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
+#include <holdfast/log_record.h>
 #include <holdfast/panic.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/storage.h>
 #include <holdfast/text.h>
-#include <holdfast/wire.h>
 
 #include <stdlib.h>
 #include <string.h>

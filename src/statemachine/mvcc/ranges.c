@@ -10,6 +10,7 @@
 
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
+#include <holdfast/command_program.h>
 #include <holdfast/err.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
@@ -17,7 +18,6 @@
 #include <holdfast/pattern.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/storage.h>
-#include <holdfast/wire.h>
 
 #include <sys/param.h>
 

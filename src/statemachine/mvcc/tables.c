@@ -4,10 +4,10 @@
  * among equals the newest layer counts, and all of them advance together. */
 #include "tables.h"
 
+#include <holdfast/checksum.h>
 #include <holdfast/kv.h>
 #include <holdfast/panic.h>
 #include <holdfast/text.h>
-#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -7,12 +7,12 @@
 #include "write_buffer.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/checksum.h>
 #include <holdfast/err.h>
 #include <holdfast/kv.h>
 #include <holdfast/panic.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/storage.h>
-#include <holdfast/wire.h>
 
 #include <stdlib.h>
 

@@ -9,6 +9,7 @@
 #include "steps.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/command_program.h>
 
 #include <stdlib.h>
 

@@ -1,4 +1,4 @@
-/* program.h - runs a program (wire.h), or the end of a lease, in slices.
+/* program.h - runs a program (command_program.h), or the end of a lease, in slices.
  *
  * Its changes go straight into the next revision, which readers do not see yet.  If an operation
  * fails, they are rolled back.  So a program needs no memory in proportion to what it changes. */
@@ -8,11 +8,13 @@
 #include "../mvcc/rows.h"
 #include "../statemachine_private.h"
 
+#include <holdfast/command.h>
+#include <holdfast/command_result.h>
 #include <holdfast/err.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
+#include <holdfast/log_record.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/wire.h>
 
 enum { STEP_LIST_BYTES = 16 * 1024 }; /* of the keys that an operation lists at a time */
 

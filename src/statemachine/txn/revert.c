@@ -14,12 +14,13 @@
 #include "steps.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/command_program.h>
+#include <holdfast/command_result.h>
 #include <holdfast/err.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/lock_key.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/wire.h>
 
 enum {
     /* Old versions may have to come from the disk.  With this, an iteration of the loop reads no

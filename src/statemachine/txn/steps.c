@@ -14,6 +14,7 @@
 #include <holdfast/blob.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
+#include <holdfast/log_record.h>
 #include <holdfast/statemachine.h>
 
 #include <inttypes.h>

@@ -8,8 +8,10 @@
 #include "../statemachine_private.h"
 #include "program.h"
 
+#include <holdfast/command.h>
+#include <holdfast/command_program.h>
+#include <holdfast/command_result.h>
 #include <holdfast/err.h>
-#include <holdfast/wire.h>
 
 struct step {
     struct statemachine *sm;
@@ -26,7 +28,7 @@ MUST_CHECK enum err operation_run(const struct step *step);
 /* Deletes the keys of a lease, like a KV_DELETE of a range. */
 MUST_CHECK enum err operation_end_lease(const struct step *step, uint64_t lease);
 
-/* ---- revert.c: the operation KV_REVERT (wire.h) */
+/* ---- revert.c: the operation KV_REVERT (command_program.h) */
 
 /* Like operation_run.  Unless it is a dry run, a trial must have succeeded before. */
 MUST_CHECK enum err operation_revert(const struct step *step);

@@ -22,6 +22,7 @@
 #include <holdfast/err.h>
 #include <holdfast/hex.h>
 #include <holdfast/mark_row.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/progress.h>
 #include <holdfast/raft.h>
 #include <holdfast/row_stream.h>
@@ -29,7 +30,6 @@
 #include <holdfast/storage.h>
 #include <holdfast/text.h>
 #include <holdfast/verify.h>
-#include <holdfast/wire.h>
 
 #include <errno.h>
 #include <inttypes.h>

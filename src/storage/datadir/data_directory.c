@@ -15,10 +15,10 @@
 #include <holdfast/err.h>
 #include <holdfast/log.h>
 #include <holdfast/mapped_files.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/panic.h>
 #include <holdfast/readonly.h>
 #include <holdfast/storage.h>
-#include <holdfast/wire.h>
 
 #include <dirent.h>
 #include <errno.h>

@@ -5,8 +5,8 @@
 #include "../lmdb/lmdb_txn.h"
 
 #include <holdfast/err.h>
+#include <holdfast/snapshot_info.h>
 #include <holdfast/storage.h>
-#include <holdfast/wire.h>
 
 #include <lmdb.h>
 

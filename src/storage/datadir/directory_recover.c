@@ -27,14 +27,18 @@
 #include <holdfast/blob.h>
 #include <holdfast/clock.h>
 #include <holdfast/cluster_version.h>
+#include <holdfast/command.h>
+#include <holdfast/command_header.h>
+#include <holdfast/configuration.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
+#include <holdfast/log_record.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/raft.h>
 #include <holdfast/readonly.h>
 #include <holdfast/storage.h>
 #include <holdfast/text.h>
 #include <holdfast/verify.h>
-#include <holdfast/wire.h>
 
 #include <errno.h>
 #include <fcntl.h>

@@ -11,11 +11,11 @@
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/formats.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/panic.h>
 #include <holdfast/readonly.h>
 #include <holdfast/storage.h>
 #include <holdfast/text.h>
-#include <holdfast/wire.h>
 
 #include <errno.h>
 #include <inttypes.h>

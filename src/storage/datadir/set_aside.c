@@ -14,9 +14,9 @@
 
 #include <holdfast/err.h>
 #include <holdfast/log.h>
+#include <holdfast/log_record.h>
 #include <holdfast/raft.h>
 #include <holdfast/storage.h>
-#include <holdfast/wire.h>
 
 #include <errno.h>
 #include <inttypes.h>

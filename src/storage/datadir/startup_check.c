@@ -14,11 +14,11 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
+#include <holdfast/log_record.h>
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
 #include <holdfast/storage.h>
 #include <holdfast/verify.h>
-#include <holdfast/wire.h>
 
 #include <errno.h>
 #include <fcntl.h>

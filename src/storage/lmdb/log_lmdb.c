@@ -28,13 +28,13 @@
 #include <holdfast/err.h>
 #include <holdfast/job_queue.h>
 #include <holdfast/log.h>
+#include <holdfast/log_record.h>
 #include <holdfast/memory_limit.h>
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
 #include <holdfast/shortage.h>
 #include <holdfast/storage.h>
 #include <holdfast/text.h>
-#include <holdfast/wire.h>
 
 #include <lmdb.h>
 #include <stdio.h>

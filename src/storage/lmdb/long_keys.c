@@ -24,8 +24,8 @@
 #include "../value_checksum.h"
 #include "lmdb_env.h"
 
+#include <holdfast/checksum.h>
 #include <holdfast/err.h>
-#include <holdfast/wire.h>
 
 #include <lmdb.h>
 #include <sha256.h>

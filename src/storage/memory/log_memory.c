@@ -8,10 +8,10 @@
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/job_queue.h>
+#include <holdfast/log_record.h>
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
 #include <holdfast/storage.h>
-#include <holdfast/wire.h>
 
 #include <stdlib.h>
 #include <string.h>

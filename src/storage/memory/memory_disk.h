@@ -7,9 +7,9 @@
 #include <holdfast/err.h>
 #include <holdfast/raft.h>
 #include <holdfast/row_stream.h>
+#include <holdfast/snapshot_info.h>
 #include <holdfast/storage.h>
 #include <holdfast/verify.h>
-#include <holdfast/wire.h>
 
 #include <bsd/sys/tree.h>
 

@@ -6,12 +6,12 @@
 #include "state_stream.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/checksum.h>
 #include <holdfast/err.h>
 #include <holdfast/progress.h>
 #include <holdfast/row_stream.h>
 #include <holdfast/storage.h>
 #include <holdfast/verify.h>
-#include <holdfast/wire.h>
 
 #include <errno.h>
 #include <fcntl.h>

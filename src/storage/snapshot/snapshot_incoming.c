@@ -25,9 +25,9 @@
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
 #include <holdfast/row_stream.h>
+#include <holdfast/snapshot_info.h>
 #include <holdfast/storage.h>
 #include <holdfast/verify.h>
-#include <holdfast/wire.h>
 
 #include <errno.h>
 #include <fcntl.h>

@@ -3,7 +3,7 @@
 #define STORAGE_SNAPSHOT_SNAPSHOT_INFO_H
 
 #include <holdfast/err.h>
-#include <holdfast/wire.h>
+#include <holdfast/snapshot_info.h>
 
 #define INCOMING_DIRECTORY "snapshot.incoming"
 /* The number changes together with that in STATE_FORMAT. */

@@ -7,8 +7,8 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/formats.h>
+#include <holdfast/snapshot_info.h>
 #include <holdfast/text.h>
-#include <holdfast/wire.h>
 
 #include <inttypes.h>
 

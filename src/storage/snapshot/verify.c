@@ -17,6 +17,7 @@
 #include "snapshot_info.h"
 #include "snapshot_private.h"
 
+#include <holdfast/checksum.h>
 #include <holdfast/formats.h>
 #include <holdfast/text.h>
 

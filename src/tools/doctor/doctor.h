@@ -7,12 +7,13 @@
 #include <holdfast/connect.h>
 #include <holdfast/json.h>
 #include <holdfast/limits.h>
+#include <holdfast/member_report.h>
 #include <holdfast/node.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/options.h>
 #include <holdfast/overload.h>
 #include <holdfast/raft.h>
 #include <holdfast/readonly.h>
-#include <holdfast/wire.h>
 
 #include <stdio.h>
 #include <string.h>

@@ -9,10 +9,11 @@
 #include <holdfast/connect.h>
 #include <holdfast/json_tree.h>
 #include <holdfast/limits.h>
+#include <holdfast/member_report.h>
 #include <holdfast/node.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/overload.h>
 #include <holdfast/text.h>
-#include <holdfast/wire.h>
 
 #include <cjson/cJSON.h>
 #include <poll.h>

@@ -6,9 +6,10 @@
 #include <holdfast/arithmetic.h>
 #include <holdfast/client.h>
 #include <holdfast/limits.h>
+#include <holdfast/member_report.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/raft.h>
 #include <holdfast/text.h>
-#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -9,9 +9,9 @@
 #include <holdfast/readonly.h>
 #include <holdfast/server.h>
 #include <holdfast/shortage.h>
+#include <holdfast/snapshot_info.h>
 #include <holdfast/storage.h>
 #include <holdfast/text.h>
-#include <holdfast/wire.h>
 
 #include <errno.h>
 #include <inttypes.h>

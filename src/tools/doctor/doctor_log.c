@@ -3,11 +3,11 @@
 #include "doctor.h"
 
 #include <holdfast/err.h>
+#include <holdfast/log_record.h>
 #include <holdfast/progress.h>
 #include <holdfast/raft.h>
 #include <holdfast/readonly.h>
 #include <holdfast/text.h>
-#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -2,10 +2,10 @@
 #include "doctor.h"
 
 #include <holdfast/client.h>
+#include <holdfast/member_report.h>
 #include <holdfast/panic.h>
 #include <holdfast/server.h>
 #include <holdfast/text.h>
-#include <holdfast/wire.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -7,7 +7,7 @@
  *     import_access.c   refuses an open destination, and copies users and roles
  *     accounts.c        reads, checks and adds users and roles
  *     import_survey.c   reads all keys, and checks their limits
- *     import_target.c   sends the steps of the import (wire.h) to the cluster
+ *     import_target.c   sends the steps of the import (command_import.h) to the cluster
  *     etcd_client.c     calls etcd, through etcd_channel.c
  *
  * Functions that return an int print why they have failed, and return the exit status. */
@@ -18,10 +18,10 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/client.h>
+#include <holdfast/command_import.h>
 #include <holdfast/command_line.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
-#include <holdfast/wire.h>
 
 #include <src/api/etcd/etcd.pb-c.h>
 

@@ -4,12 +4,12 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/client.h>
+#include <holdfast/command_import.h>
 #include <holdfast/command_line.h>
 #include <holdfast/connect.h>
 #include <holdfast/secret_file.h>
 #include <holdfast/tools.h>
 #include <holdfast/values.h>
-#include <holdfast/wire.h>
 
 #include <stdio.h>
 #include <string.h>

@@ -4,12 +4,13 @@
 #include "import.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/checksum.h>
 #include <holdfast/clock.h>
+#include <holdfast/command_import.h>
 #include <holdfast/command_line.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/text.h>
-#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <src/api/etcd/etcd.pb-c.h>

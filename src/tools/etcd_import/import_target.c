@@ -6,11 +6,11 @@
 #include <holdfast/blob.h>
 #include <holdfast/client.h>
 #include <holdfast/clock.h>
+#include <holdfast/command_import.h>
 #include <holdfast/command_line.h>
 #include <holdfast/json_tree.h>
 #include <holdfast/limits.h>
 #include <holdfast/text.h>
-#include <holdfast/wire.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>

@@ -3,11 +3,12 @@
 #define TOOLS_INSPECT_INSPECT_H
 
 #include <holdfast/blob.h>
+#include <holdfast/command.h>
+#include <holdfast/command_program.h>
 #include <holdfast/err.h>
 #include <holdfast/json.h>
 #include <holdfast/options.h>
 #include <holdfast/readonly.h>
-#include <holdfast/wire.h>
 
 #include <stdio.h>
 

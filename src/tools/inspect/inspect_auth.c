@@ -2,9 +2,11 @@
 #include "inspect.h"
 
 #include <holdfast/auth.h>
+#include <holdfast/command.h>
+#include <holdfast/command_auth.h>
+#include <holdfast/command_lease.h>
 #include <holdfast/json.h>
 #include <holdfast/text.h>
-#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -6,6 +6,7 @@
 #include "inspect.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/command.h>
 #include <holdfast/err.h>
 #include <holdfast/json.h>
 #include <holdfast/kv.h>
@@ -13,7 +14,6 @@
 #include <holdfast/readonly.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/text.h>
-#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -3,14 +3,17 @@
 #include "inspect.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/command.h>
 #include <holdfast/command_line.h>
+#include <holdfast/command_program.h>
+#include <holdfast/configuration.h>
 #include <holdfast/err.h>
 #include <holdfast/json.h>
 #include <holdfast/limits.h>
+#include <holdfast/log_record.h>
 #include <holdfast/raft.h>
 #include <holdfast/readonly.h>
 #include <holdfast/text.h>
-#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,17 +1,19 @@
 /* inspect_state.c - `holdfast inspect state`: a line for each item that is on the disk.  This file
- * has the tables whose rows wire.h can decode; the others are in inspect_keys.c. */
+ * has the tables whose rows src/wire can decode; the others are in inspect_keys.c. */
 #include "../readonly_walk.h"
 #include "inspect.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/command.h>
+#include <holdfast/command_idempotency.h>
 #include <holdfast/command_line.h>
+#include <holdfast/command_result.h>
 #include <holdfast/err.h>
 #include <holdfast/json.h>
 #include <holdfast/limits.h>
 #include <holdfast/readonly.h>
 #include <holdfast/storage.h>
 #include <holdfast/text.h>
-#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <stdio.h>

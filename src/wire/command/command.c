@@ -3,15 +3,15 @@
  *
  * A node stores no log entry that it cannot decode.  So all nodes must agree on which commands are
  * valid, and a change of these rules needs a new cluster version. */
-#include "command.h"
-#include "../cursor.h"
+#include <holdfast/command.h>
 
-#include <holdfast/blob.h>
+#include "../cursor.h"
+#include "command_private.h"
+
 #include <holdfast/cluster_version.h>
-#include <holdfast/err.h>
 #include <holdfast/limits.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/panic.h>
-#include <holdfast/wire.h>
 
 enum { ANNOUNCE_HEADER_SIZE = 16, NUMBERS_HEADER_SIZE = 8 };
 

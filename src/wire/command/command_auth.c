@@ -2,15 +2,15 @@
  *
  * The state machine stores a COMMAND_SET_ROLE or COMMAND_SET_TOKEN unchanged as the row of that
  * role or token.  So a change of these two encodings also changes the format of the state file. */
-#include "../cursor.h"
-#include "command.h"
+#include <holdfast/command_auth.h>
 
-#include <holdfast/auth.h>
-#include <holdfast/blob.h>
+#include "../cursor.h"
+#include "command_private.h"
+
+#include <holdfast/command.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
 #include <holdfast/panic.h>
-#include <holdfast/wire.h>
 
 #include <string.h>
 

@@ -3,12 +3,12 @@
  * The header has two independent parts.  The API handler adds the idempotency key, and the node
  * later adds the requester's identity.  So each encoder decodes the existing header, sets its own
  * part, and writes a new copy of the command. */
-#include "../cursor.h"
-#include "command.h"
+#include <holdfast/command_header.h>
 
-#include <holdfast/blob.h>
+#include "../cursor.h"
+#include "command_private.h"
+
 #include <holdfast/limits.h>
-#include <holdfast/wire.h>
 
 enum {
     START_SIZE = 2,

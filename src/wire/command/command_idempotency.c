@@ -1,10 +1,8 @@
 /* command_idempotency.c - validates idempotency keys, and encodes the rows in which the state
  * stores the results of writes for retries. */
-#include "../cursor.h"
+#include <holdfast/command_idempotency.h>
 
-#include <holdfast/blob.h>
-#include <holdfast/limits.h>
-#include <holdfast/wire.h>
+#include "../cursor.h"
 
 #include <string.h>
 

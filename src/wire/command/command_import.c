@@ -1,12 +1,13 @@
 /* command_import.c - encodes and validates the steps of an import from etcd.  Also computes the
  * hash by which the importer compares the imported keys with etcd's. */
-#include "../cursor.h"
-#include "command.h"
+#include <holdfast/command_import.h>
 
-#include <holdfast/blob.h>
-#include <holdfast/kv.h>
+#include "../cursor.h"
+#include "command_private.h"
+
+#include <holdfast/checksum.h>
+#include <holdfast/command.h>
 #include <holdfast/limits.h>
-#include <holdfast/wire.h>
 
 enum { HEADER_SIZE = 32, LEASE_SIZE = 16 };
 

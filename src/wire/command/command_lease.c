@@ -8,14 +8,14 @@
  *     COMMAND_KEEP_LEASE   readonly   id
  *     COMMAND_RENEW_LEASE  0          id
  *     COMMAND_LEASE_TIME   0          elapsed_ms, granted_up_to */
-#include "../cursor.h"
-#include "command.h"
+#include <holdfast/command_lease.h>
 
-#include <holdfast/blob.h>
+#include "../cursor.h"
+#include "command_private.h"
+
+#include <holdfast/command.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
-#include <holdfast/raft.h>
-#include <holdfast/wire.h>
 
 enum { HEADER_SIZE = 8, ANY_GRANT = 0 };
 

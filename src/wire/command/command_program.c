@@ -5,14 +5,15 @@
  * An encoded operation has a mask of its nonzero fields, and stores only those fields.  So each
  * program has exactly one encoding.  One comparison of masks also rejects every field that the type
  * of operation does not use. */
-#include "../cursor.h"
-#include "command.h"
+#include <holdfast/command_program.h>
 
-#include <holdfast/blob.h>
+#include "../cursor.h"
+#include "command_private.h"
+
+#include <holdfast/command.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
 #include <holdfast/panic.h>
-#include <holdfast/wire.h>
 
 #include <stdlib.h>
 

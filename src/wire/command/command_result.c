@@ -4,15 +4,13 @@
  *
  * Each operation's result is encoded with only the fields that its type uses.  The other fields
  * decode as zero. */
+#include <holdfast/command_result.h>
+
 #include "../cursor.h"
 #include "../error_codes.h"
 
-#include <holdfast/blob.h>
-#include <holdfast/err.h>
-#include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/panic.h>
-#include <holdfast/wire.h>
 
 enum {
     RESULT_HEADER_SIZE = 32,

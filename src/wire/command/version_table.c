@@ -3,12 +3,13 @@
  *
  * Never change the row of a released version: nodes of that release would then disagree with this
  * program about which log entries are valid. */
-#include "command.h"
+#include "command_private.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/cluster_version.h>
+#include <holdfast/command.h>
+#include <holdfast/command_program.h>
 #include <holdfast/panic.h>
-#include <holdfast/wire.h>
 
 #define BIT(number) (UINT64_C(1) << (number))
 

@@ -1,13 +1,13 @@
 /* envelope.c - encodes and validates the envelope: the first bytes of each HTTP body between nodes,
  * which name the sender and the receiver. */
-#include "../cursor.h"
-#include "frame.h"
+#include <holdfast/envelope.h>
 
-#include <holdfast/blob.h>
-#include <holdfast/err.h>
+#include "../cursor.h"
+#include "frame_private.h"
+
+#include <holdfast/checksum.h>
 #include <holdfast/formats.h>
 #include <holdfast/limits.h>
-#include <holdfast/wire.h>
 
 #include <string.h>
 

@@ -4,15 +4,17 @@
  * depends on the type.  Each type has a size, a write function and a read function, which must
  * agree with the layouts in docs/internals/PROTOCOL.md.  The bodies of Raft messages are in
  * frame_raft.c. */
-#include "frame.h"
+#include <holdfast/frame.h>
+
 #include "../cursor.h"
 #include "../error_codes.h"
+#include "frame_private.h"
 
-#include <holdfast/blob.h>
-#include <holdfast/err.h>
+#include <holdfast/checksum.h>
+#include <holdfast/configuration.h>
 #include <holdfast/limits.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/panic.h>
-#include <holdfast/wire.h>
 
 #include <string.h>
 

@@ -2,6 +2,7 @@
  * stopped node, and updates the counters and the digest to match. */
 #include "src/statemachine/mvcc/rows.h"
 
+#include <holdfast/checksum.h>
 #include <holdfast/statemachine.h>
 
 #include <inttypes.h>

@@ -2,6 +2,7 @@
  * every operation is checked against them. */
 #include "tests/node/cluster.h"
 
+#include <holdfast/command_auth.h>
 #include <holdfast/log.h>
 
 #include <check.h>

@@ -2,6 +2,7 @@
  * them. */
 #include "tests/node/cluster.h"
 
+#include <holdfast/checksum.h>
 #include <holdfast/log.h>
 
 #include <check.h>

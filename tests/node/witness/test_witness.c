@@ -9,6 +9,7 @@
 #include "tests/raft/raft_fixture.h"
 #include "tests/storage/memory_faults.h"
 
+#include <holdfast/frame.h>
 #include <holdfast/log.h>
 
 #include <holdfast/log.h>

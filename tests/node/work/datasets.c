@@ -2,6 +2,7 @@
 #include "datasets.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/command_auth.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -4,6 +4,8 @@
 #include "tests/node/one_node.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/command_auth.h>
+#include <holdfast/command_header.h>
 
 #include <stdio.h>
 #include <stdlib.h>

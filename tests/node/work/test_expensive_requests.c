@@ -5,6 +5,9 @@
 #include "tests/node/one_node.h"
 #include "tests/statemachine/statemachine_fixture.h"
 
+#include <holdfast/command_auth.h>
+#include <holdfast/command_header.h>
+
 #include <stdlib.h>
 #include <time.h>
 

@@ -20,6 +20,7 @@
 #include "request_kinds.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/checksum.h>
 
 #include <check.h>
 #include <malloc.h>

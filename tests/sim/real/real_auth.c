@@ -5,6 +5,8 @@
  * machine: an identity may do something with a key, or with all of these keys, or not. */
 #include "tests/sim/real/real.h"
 
+#include <holdfast/command_auth.h>
+
 #include <inttypes.h>
 #include <stddef.h>
 #include <stdlib.h>

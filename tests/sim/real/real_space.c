@@ -10,6 +10,8 @@
 #include "tests/sim/mutants.h"
 #include "tests/sim/real/real.h"
 
+#include <holdfast/command_header.h>
+
 #include <inttypes.h>
 #include <stdlib.h>
 

@@ -5,6 +5,7 @@
 #include "tests/sim/real/real.h"
 
 #include <holdfast/cluster_version.h>
+#include <holdfast/command_header.h>
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -1,6 +1,8 @@
 /* golden_run.c - see golden_run.h. */
 #include "golden_run.h"
 
+#include <holdfast/command_header.h>
+
 #include "src/statemachine/txn/program.h"
 
 #include <inttypes.h>

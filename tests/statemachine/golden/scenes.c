@@ -5,6 +5,10 @@
  * draws two random numbers, because compilers evaluate them in different orders. */
 #include "golden_run.h"
 
+#include <holdfast/checksum.h>
+#include <holdfast/command_auth.h>
+#include <holdfast/command_header.h>
+
 #define PICK_OF(type, ...) (((const type[]){ __VA_ARGS__ })[below(sizeof((const type[]){ __VA_ARGS__ }) / sizeof(type))])
 #define PICK(...) PICK_OF(uint32_t, __VA_ARGS__)
 

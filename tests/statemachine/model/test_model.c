@@ -10,6 +10,8 @@
 #include "tests/storage/harness.h"
 #include "tests/statemachine/model/kv_check_past.h"
 
+#include <holdfast/checksum.h>
+#include <holdfast/command_header.h>
 #include <holdfast/log.h>
 #include <holdfast/node.h>
 #include <holdfast/pattern.h>

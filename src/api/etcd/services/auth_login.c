@@ -14,13 +14,13 @@
 #include <holdfast/admission.h>
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
+#include <holdfast/command_auth.h>
 #include <holdfast/err.h>
 #include <holdfast/http.h>
 #include <holdfast/limits.h>
 #include <holdfast/op.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/values.h>
-#include <holdfast/wire.h>
 
 #include <src/api/etcd/etcd.pb-c.h>
 #include <stdio.h>

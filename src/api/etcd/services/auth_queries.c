@@ -9,10 +9,10 @@
 
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
+#include <holdfast/command_auth.h>
 #include <holdfast/err.h>
 #include <holdfast/op.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/wire.h>
 
 #include <src/api/etcd/etcd.pb-c.h>
 #include <stdlib.h>

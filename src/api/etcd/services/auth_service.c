@@ -11,10 +11,10 @@
 #include <holdfast/admission.h>
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
+#include <holdfast/command_auth.h>
 #include <holdfast/err.h>
 #include <holdfast/grpc.h>
 #include <holdfast/limits.h>
-#include <holdfast/wire.h>
 
 #include <src/api/etcd/etcd.pb-c.h>
 #include <string.h>

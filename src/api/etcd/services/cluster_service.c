@@ -16,13 +16,15 @@
 #include <holdfast/admission.h>
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
+#include <holdfast/configuration.h>
 #include <holdfast/err.h>
 #include <holdfast/grpc.h>
 #include <holdfast/limits.h>
+#include <holdfast/member_change.h>
 #include <holdfast/node.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/op.h>
 #include <holdfast/raft.h>
-#include <holdfast/wire.h>
 
 #include <src/api/etcd/etcd.pb-c.h>
 #include <stdlib.h>

@@ -12,11 +12,12 @@
 #include "services.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/command.h>
+#include <holdfast/command_program.h>
 #include <holdfast/err.h>
 #include <holdfast/grpc.h>
 #include <holdfast/kv.h>
 #include <holdfast/op.h>
-#include <holdfast/wire.h>
 
 #include <src/api/etcd/etcd.pb-c.h>
 

@@ -9,12 +9,12 @@
 
 #include <holdfast/admission.h>
 #include <holdfast/blob.h>
+#include <holdfast/command_lease.h>
 #include <holdfast/err.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/op.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/wire.h>
 
 #include <src/api/etcd/etcd.pb-c.h>
 

@@ -16,13 +16,14 @@
 
 #include <holdfast/admission.h>
 #include <holdfast/blob.h>
+#include <holdfast/command_lease.h>
+#include <holdfast/command_program.h>
 #include <holdfast/err.h>
 #include <holdfast/grpc.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/lock_key.h>
 #include <holdfast/op.h>
-#include <holdfast/wire.h>
 
 #include <src/api/etcd/etcd.pb-c.h>
 #include <string.h>

@@ -9,6 +9,7 @@
 #include "services.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/checksum.h>
 #include <holdfast/err.h>
 #include <holdfast/grpc.h>
 #include <holdfast/kv.h>
@@ -18,7 +19,6 @@
 #include <holdfast/op.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/storage.h>
-#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <src/api/etcd/etcd.pb-c.h>

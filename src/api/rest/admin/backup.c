@@ -13,14 +13,15 @@
 #include "../../respond.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/command.h>
 #include <holdfast/err.h>
 #include <holdfast/http.h>
 #include <holdfast/json.h>
 #include <holdfast/limits.h>
 #include <holdfast/log.h>
 #include <holdfast/op.h>
+#include <holdfast/snapshot_info.h>
 #include <holdfast/text.h>
-#include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -13,12 +13,14 @@
 #include <holdfast/arithmetic.h>
 #include <holdfast/err.h>
 #include <holdfast/json.h>
+#include <holdfast/leader_view.h>
 #include <holdfast/limits.h>
+#include <holdfast/member_report.h>
 #include <holdfast/node.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/op.h>
 #include <holdfast/raft.h>
 #include <holdfast/storage.h>
-#include <holdfast/wire.h>
 
 #include <stdio.h>
 

@@ -13,12 +13,13 @@
 
 #include <holdfast/api.h>
 #include <holdfast/blob.h>
+#include <holdfast/command_import.h>
+#include <holdfast/command_result.h>
 #include <holdfast/err.h>
 #include <holdfast/json.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/op.h>
-#include <holdfast/wire.h>
 
 #include <cjson/cJSON.h>
 #include <inttypes.h>

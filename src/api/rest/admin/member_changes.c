@@ -18,17 +18,20 @@
 #include <holdfast/address.h>
 #include <holdfast/api.h>
 #include <holdfast/blob.h>
+#include <holdfast/command_result.h>
+#include <holdfast/configuration.h>
 #include <holdfast/err.h>
 #include <holdfast/formats.h>
 #include <holdfast/http.h>
 #include <holdfast/json.h>
 #include <holdfast/limits.h>
+#include <holdfast/member_change.h>
 #include <holdfast/node.h>
+#include <holdfast/node_identity.h>
 #include <holdfast/op.h>
 #include <holdfast/peer.h>
 #include <holdfast/raft.h>
 #include <holdfast/text.h>
-#include <holdfast/wire.h>
 
 #include <cjson/cJSON.h>
 #include <inttypes.h>

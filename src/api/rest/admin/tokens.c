@@ -14,12 +14,14 @@
 #include <holdfast/admission.h>
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
+#include <holdfast/command_auth.h>
+#include <holdfast/command_header.h>
+#include <holdfast/command_result.h>
 #include <holdfast/err.h>
 #include <holdfast/http.h>
 #include <holdfast/json.h>
 #include <holdfast/limits.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/wire.h>
 
 #include <cjson/cJSON.h>
 #include <string.h>

@@ -1,14 +1,15 @@
-/* frame.h - the sizes that all frames share, and the functions of frame_raft.c that frame.c calls
- * for the body of a Raft message. */
-#ifndef WIRE_FRAME_FRAME_H
-#define WIRE_FRAME_FRAME_H
+/* frame_private.h - the sizes that all frames share, and the functions of frame_raft.c that frame.c
+ * calls for the body of a Raft message. */
+#ifndef WIRE_FRAME_PRIVATE_H
+#define WIRE_FRAME_PRIVATE_H
 
 #include "../cursor.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/envelope.h>
+#include <holdfast/frame.h>
 #include <holdfast/limits.h>
 #include <holdfast/raft.h>
-#include <holdfast/wire.h>
 
 enum {
     FRAME_HEADER_SIZE = 24,

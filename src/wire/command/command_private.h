@@ -1,13 +1,15 @@
-/* command.h - what the files that encode and decode commands need from each other.  command_decode
- * splits off the header, calls the decoder for the body's type, and then looks up the cluster
- * version that the command needs. */
-#ifndef WIRE_COMMAND_COMMAND_H
-#define WIRE_COMMAND_COMMAND_H
+/* command_private.h - what the files that encode and decode commands need from each other.
+ * command_decode splits off the header, calls the decoder for the body's type, and then looks up
+ * the cluster version that the command needs. */
+#ifndef WIRE_COMMAND_PRIVATE_H
+#define WIRE_COMMAND_PRIVATE_H
 
 #include <holdfast/blob.h>
+#include <holdfast/command.h>
+#include <holdfast/command_idempotency.h>
+#include <holdfast/command_program.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
-#include <holdfast/wire.h>
 
 /* ---- The optional header of a command (command_header.c) */
 

@@ -1,0 +1,30 @@
+/* command_header.h - the optional header of an encoded command, with the requester's identity
+ * and an idempotency key.  These functions add to the header, or look past it, without decoding
+ * the command's body. */
+#ifndef HOLDFAST_COMMAND_HEADER_H
+#define HOLDFAST_COMMAND_HEADER_H
+
+#include <holdfast/blob.h>
+#include <holdfast/command.h>
+#include <holdfast/command_idempotency.h>
+
+/* Returns a copy of the command with the requester's token id in its header.  When the entry is
+ * applied, each node checks the command against that token's permissions.  `generation` counts the
+ * changes of the user's password: the command is refused if the password has changed since.
+ *
+ * Token 0 means that a node itself vouches for the command, so it is applied without a check of
+ * permissions.  The copy may be larger than COMMAND_SIZE_MAX. */
+struct blob *command_encode_as_user(uint64_t token, uint32_t generation, struct slice command);
+/* Returns the command without its header.  If it has no valid header, returns the whole command. */
+struct slice command_body(struct slice command);
+/* Looks only at the first byte of the body, so the command may still be invalid. */
+bool command_has_type(struct slice command, enum command_type type);
+/* Returns true for a transaction on keys, and for the grant, end or keepalive of a lease. */
+bool command_uses_keys(struct slice command);
+/* Returns a copy of the command with `idempotency` in its header, or NULL if `idempotency` is
+ * invalid.  The copy may be larger than COMMAND_SIZE_MAX. */
+struct blob *command_encode_idempotent(const struct idempotency *idempotency, struct slice command);
+/* Returns true if the command's header has an idempotency key. */
+bool command_is_idempotent(struct slice command);
+
+#endif

@@ -1,0 +1,71 @@
+/* command_idempotency.h - idempotency keys, which make it safe to retry a write.
+ *
+ * A client sends a key of its choice with a write, and the state machine stores the write's
+ * result under that key.  A retry with the same key gets the stored result, and is not applied
+ * again.  This header also has the encoding of those stored results. */
+#ifndef HOLDFAST_COMMAND_IDEMPOTENCY_H
+#define HOLDFAST_COMMAND_IDEMPOTENCY_H
+
+#include <holdfast/blob.h>
+#include <holdfast/limits.h>
+#include <holdfast/raft.h>
+
+struct idempotency {
+    /* The client's idempotency key for this write.  It may be empty if `done` is not. */
+    struct slice key;
+    /* Idempotency keys of earlier writes, separated by spaces.  The client has received their
+     * results, so the cluster may drop them. */
+    struct slice done;
+    /* A hash of the request.  It detects a client that uses one idempotency key for two different
+     * requests. */
+    uint64_t fingerprint;
+    uint32_t window_ms; /* How long the cluster keeps the result for retries. */
+};
+
+static inline bool idempotency_is_given(const struct idempotency *idempotency)
+{
+    return idempotency->key.size > 0 || idempotency->done.size > 0;
+}
+bool idempotency_key_valid(struct slice key);
+bool idempotency_done_valid(struct slice done);
+/* Removes the first key from the space-separated list `done`.  Returns false if the list is
+ * empty. */
+bool idempotency_next_done(struct slice *done, struct slice *key);
+
+/* The state stores each result in a row whose key is the byte IDEMPOTENCY_ROW, the owner's token id
+ * (8 bytes) and the idempotency key.  The row whose key is only that first byte holds struct
+ * idempotency_clock. */
+enum {
+    IDEMPOTENCY_ROW = 'i',
+    IDEMPOTENCY_ROW_KEY_MAX = 9 + IDEMPOTENCY_KEY_MAX,
+    IDEMPOTENCY_CLOCK_SIZE = 24
+};
+struct idempotency_row {
+    uint64_t owner; /* The id of the token that sent the write, or 0 if there was none. */
+    struct slice key;
+    uint64_t fingerprint;
+    uint64_t since_ms; /* When the result was stored, as a reading of struct idempotency_clock. */
+    uint32_t window_ms;
+    struct slice result; /* The encoded result of the write, for result_decode. */
+};
+
+/* The clock by which stored results expire.  It adds up the time between log entries of the same
+ * term, so that a new leader with a different wall clock cannot expire results early. */
+struct idempotency_clock {
+    /* `elapsed_ms` was the reading of this clock at the log entry with the term `term` and the
+     * wall-clock time `stamp_ms`. */
+    uint64_t elapsed_ms;
+    raft_term term;
+    uint64_t stamp_ms;
+};
+
+struct slice idempotency_row_key(uint64_t owner, struct slice key,
+                                 unsigned char out[IDEMPOTENCY_ROW_KEY_MAX]);
+/* Encodes only the value of the row.  idempotency_row_key makes its key. */
+struct blob *idempotency_row_encode(const struct idempotency_row *row);
+bool idempotency_row_decode(struct slice key, struct slice value, struct idempotency_row *out);
+void idempotency_clock_encode(const struct idempotency_clock *clock,
+                              unsigned char out[IDEMPOTENCY_CLOCK_SIZE]);
+bool idempotency_clock_decode(struct slice value, struct idempotency_clock *out);
+
+#endif

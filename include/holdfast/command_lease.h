@@ -1,0 +1,47 @@
+/* command_lease.h - the commands that grant, renew and end leases.  A lease deletes the keys
+ * that are attached to it when its time to live runs out.
+ *
+ * Each encoder returns a new blob, which the caller owns, or NULL if its arguments would make an
+ * invalid command. */
+#ifndef HOLDFAST_COMMAND_LEASE_H
+#define HOLDFAST_COMMAND_LEASE_H
+
+#include <holdfast/blob.h>
+#include <holdfast/raft.h>
+
+struct lease_info {
+    uint64_t id;     /* A lease id is never 0, because 0 stands for "no lease". */
+    uint64_t ttl_ms; /* The time to live, from LEASE_TTL_MIN_MS to LEASE_TTL_MAX_MS. */
+    /* The id of the token that created the lease, or 0.  The lease counts against that token's
+     * share of the limit on leases.  The state machine sets this field when it applies the
+     * grant. */
+    uint64_t owner;
+    /* True if the lease was created implicitly, for one key with a time to live.  Such a lease is
+     * deleted with its key. */
+    bool single;
+    /* The log index of the entry that granted the lease or last restarted it with KV_TOUCH, or 0 if
+     * unknown.  The index distinguishes two grants with the same id. */
+    raft_index granted;
+};
+
+struct blob *command_encode_lease(const struct lease_info *lease);
+/* Encodes a command that ends the lease and deletes its keys. */
+struct blob *command_encode_end_lease(uint64_t id);
+/* Encodes a command that ends the lease only if the stored lease still has the same `granted` index
+ * as `lease`.  So a late expiry cannot end a lease that was granted again or restarted in the
+ * meantime. */
+struct blob *command_encode_expiry(const struct lease_info *lease);
+/* Encodes a command that ends the lease, but fails with ERR_CONDITION_FAILED if a key is attached
+ * to it. */
+struct blob *command_encode_end_unused_lease(uint64_t id);
+/* Encodes a keepalive.  With `readonly`, it only asks for the remaining time and does not extend
+ * the lease. */
+struct blob *command_encode_keep_lease(uint64_t id, bool readonly);
+struct blob *command_encode_renew_lease(uint64_t id);
+/* Encodes a command that advances the lease clock (the total time for which leaders have led) by
+ * `elapsed_ms`, from 1 to LEASE_TTL_MAX_MS.  New leases that were granted up to the log index
+ * `granted_up_to` begin their countdown on that clock with this command.  The index must not be
+ * 0. */
+struct blob *command_encode_lease_time(uint64_t elapsed_ms, raft_index granted_up_to);
+
+#endif

@@ -1,0 +1,180 @@
+/* command_program.h - transactions on keys.  Every write of keys through either API becomes a
+ * *program*: a flat list of operations, some of which skip those that follow.  "If a = 1 then
+ * set b else get b" becomes
+ *
+ *     0  KV_GUARD a = 1, skip 2
+ *     1  KV_SET b
+ *     2  KV_SKIP 1
+ *     3  KV_GET b
+ *
+ * A program is atomic.  Guards see the state before the program, and all other operations see
+ * the effects of the earlier ones. */
+#ifndef HOLDFAST_COMMAND_PROGRAM_H
+#define HOLDFAST_COMMAND_PROGRAM_H
+
+#include <holdfast/blob.h>
+
+enum kv_op_type {
+    KV_SET = 1, /* Sets the value of one key. */
+    KV_ADD = 2, /* Adds to a key's value, a decimal 64-bit integer.  An absent key counts as 0. */
+    KV_DELETE = 3,
+    KV_GET = 4,
+    /* Compares each key in its scope.  If a comparison fails, the next `skip` operations are
+     * skipped. */
+    KV_GUARD = 5,
+    /* Always skips the next `skip` operations.  The result of any skipped operation also has this
+     * type. */
+    KV_SKIP = 6,
+    /* Restores keys to their values at the revision `as_of`.  A revert must be the only operation
+     * of its transaction. */
+    KV_REVERT = 7,
+    KV_IMPORT = 8, /* This is not an operation, but the type of the result of an import step. */
+    /* Adds an item to a queue.  The new key is the prefix in `key`, followed by the new revision
+     * and the index of this operation. */
+    KV_APPEND = 9,
+    /* Takes an item from a queue: deletes and returns the first key with the prefix in `key`.  If
+     * `to` is set, the pop claims the item instead of deleting it. */
+    KV_POP = 10,
+    /* Restarts the time to live of a key, with `ttl_ms`.  Creates no new revision. */
+    KV_TOUCH = 11,
+};
+/* The size of what KV_APPEND adds to the prefix, such as "00000000000000000064-00002". */
+enum { APPEND_SUFFIX_SIZE = 26 };
+
+/* What a revert does with a key that has changed since the target revision.  A key is skipped if it
+ * had a lease at that revision, or has one now. */
+enum revert_action { REVERT_PUT = 1, REVERT_DELETE, REVERT_SKIP };
+
+enum kv_scope {
+    SCOPE_KEY = 0,
+    SCOPE_PREFIX = 1, /* All keys that begin with `key`.  The prefix may be empty. */
+    SCOPE_RANGE = 2,  /* All keys from `key` up to `end`.  An empty `key` means no lower bound. */
+};
+
+/* A set, add, delete, touch or get of a single key may have a condition.  If the condition does not
+ * hold, the whole transaction fails and changes nothing. */
+enum kv_condition {
+    CONDITION_NONE = 0,
+    /* The key's revision must equal `revision`.  Revision 0 means that the key must not exist. */
+    CONDITION_REVISION = 1,
+    CONDITION_EXISTS = 2,
+};
+
+/* The property of a key that a KV_GUARD compares.  Numbers are compared as int64_t.  For an absent
+ * key, the revisions, the version and the lease are 0, and every comparison of the value fails. */
+enum kv_aspect {
+    /* The operand `number` must be 0 or 1, and the relation must be RELATION_EQ. */
+    ASPECT_EXISTS = 1,
+    ASPECT_VALUE, /* The value is compared bytewise with the operand `value`. */
+    ASPECT_REVISION,
+    ASPECT_CREATE_REVISION,
+    ASPECT_VERSION,
+    ASPECT_LEASE,
+    /* The value is read as a decimal integer, and an absent key counts as 0.  A value that is not
+     * an integer makes the transaction fail. */
+    ASPECT_NUMBER,
+    ASPECT_COUNT, /* The number of keys in a prefix or range is compared. */
+};
+enum kv_relation {
+    RELATION_EQ = 1,
+    RELATION_NE,
+    RELATION_LT,
+    RELATION_LTE,
+    RELATION_GT,
+    RELATION_GTE
+};
+
+/* One operation of a transaction.  Fields that its type and scope do not use must be zero. */
+struct kv_op {
+    enum kv_op_type type;
+    enum kv_scope scope;
+    /* The key, the prefix or the start of the range, at most KEY_SIZE_MAX bytes.  Must not be empty
+     * with SCOPE_KEY. */
+    struct slice key;
+    union {
+        /* With SCOPE_RANGE, the first key after the range.  Empty means no upper bound. */
+        struct slice end;
+        /* If this prefix is not empty, a KV_POP leaves the item in the queue and claims it.  The
+         * pop takes the first item that has no claim, and creates a key under this prefix as its
+         * claim. */
+        struct slice to;
+    };
+    /* The value to store, or the operand of a guard with ASPECT_VALUE.  At most VALUE_SIZE_MAX
+     * bytes. */
+    struct slice value;
+    /* The meaning of `number` depends on the type:
+     *
+     *     KV_ADD    the increment, as an int64_t
+     *     KV_GUARD  the operand of the comparison, except for ASPECT_VALUE
+     *     KV_GET    the most keys to return from a prefix or range, from 1 to PAGE_KEYS_MAX;
+     *               unused if `deferrable` is set */
+    uint64_t number;
+    enum kv_condition condition;
+    /* The revision that CONDITION_REVISION expects.  A KV_REVERT with a nonzero revision fails with
+     * ERR_CONDITION_FAILED if a key that it affects has changed since that revision, such as after
+     * a preview. */
+    uint64_t revision;
+
+    /* The id of the lease to attach the key to, or 0 for none.  KV_ADD uses the lease only if it
+     * creates the key.  A KV_POP that claims an item must have a lease, for the claim. */
+    uint64_t lease;
+    /* If `ttl_ms` is not 0, the operation creates a lease with the id `lease`, for this key alone.
+     * Otherwise that lease must already exist.  KV_TOUCH uses `ttl_ms` without `lease`. */
+    uint64_t ttl_ms;
+    /* If set, the key keeps its current value or its current lease.  `keep_value` requires
+     * CONDITION_EXISTS. */
+    bool keep_value, keep_lease;
+
+    /* A KV_ADD whose sum is below `min` or above `max` fails with ERR_OUT_OF_RANGE.  Each bound
+     * applies only if its flag is set. */
+    bool has_min, has_max;
+    int64_t min, max;
+
+    /* If set, a KV_GET may return a position in the history instead of the items, and the requester
+     * then reads the items at that position.  For a prefix or range, such a get always returns a
+     * position.  It has no size limit, and cannot have a condition. */
+    bool deferrable;
+    /* A KV_REVERT restores this revision, which must not be 0.  A `deferrable` KV_GET reads at this
+     * earlier revision, or reads the current state if it is 0. */
+    uint64_t as_of;
+
+    bool dry_run; /* If set, a KV_REVERT only reports what it would change. */
+
+    /* A KV_GUARD compares the `aspect` of a key with an operand by `relation`, as in "version < 3".
+     * The operand is `number` or `value`. */
+    enum kv_aspect aspect;
+    enum kv_relation relation;
+    /* If set, a guard on a prefix or range without keys holds.  Otherwise the guard is evaluated as
+     * for one absent key. */
+    bool holds_if_empty;
+    uint16_t skip; /* How many of the following operations a failed KV_GUARD or a KV_SKIP skips. */
+};
+
+static inline bool kv_op_writes(const struct kv_op *op)
+{
+    return op->type == KV_SET || op->type == KV_ADD || op->type == KV_DELETE ||
+           op->type == KV_APPEND || op->type == KV_POP || op->type == KV_TOUCH ||
+           (op->type == KV_REVERT && !op->dry_run);
+}
+
+/* Returns true if one of the two prefixes of a KV_POP, `key` for the queue and `to` for the claims,
+ * begins with the other.  Such a pop is invalid, because claims could be mistaken for items of the
+ * queue. */
+static inline bool kv_op_overlaps_claims(const struct kv_op *op)
+{
+    return slice_has_prefix(op->key, op->to) || slice_has_prefix(op->to, op->key);
+}
+
+/* Encodes up to PROGRAM_OPS_MAX operations.  Returns NULL if there are more, if an operation is
+ * invalid, or if the command would exceed COMMAND_SIZE_MAX. */
+struct blob *command_encode_program(const struct kv_op *ops, uint32_t n);
+/* Encodes an if-then-else transaction.  `ops` holds `n_if` guards, then `n_then` operations to
+ * apply if all guards hold, then `n_else` operations to apply otherwise.  The total is at most
+ * BATCH_OPS_MAX.
+ *
+ * The function sets each guard's `skip`, and always inserts a KV_SKIP at index n_if + n_then.
+ * Returns NULL like command_encode_program. */
+struct blob *command_encode_txn(const struct kv_op *ops, uint32_t n_if, uint32_t n_then,
+                                uint32_t n_else);
+
+#endif

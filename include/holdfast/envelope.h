@@ -1,0 +1,39 @@
+/* envelope.h - the envelope, which identifies the sender and the receiver of messages between
+ * nodes.
+ *
+ * Nodes talk over HTTP.  Each request body and each response body is an envelope followed by
+ * frames (frame.h).  For example:
+ *
+ *     request   envelope (1 -> 2) | FRAME_RAFT: append, 2 records | FRAME_RAFT: heartbeat
+ *     response  envelope (2 -> 1) | any frames that node 2 has ready for node 1 */
+#ifndef HOLDFAST_ENVELOPE_H
+#define HOLDFAST_ENVELOPE_H
+
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/node_identity.h>
+#include <holdfast/raft.h>
+
+enum { ENVELOPE_SIZE = 64 };
+
+struct envelope {
+    uint64_t cluster; /* The id of the sender's cluster. */
+    raft_id from, to;
+    /* The random id of the sender's data directory.  It changes if the sender loses its disk. */
+    unsigned char incarnation[INCARNATION_SIZE];
+    uint32_t n_frames;
+    uint16_t cluster_version; /* The highest cluster version that the sender's program supports. */
+    /* envelope_decode sets this if the sender knows a later frame version than this program.  The
+     * receiver then skips frames of unknown types. */
+    bool has_newer_frames;
+    /* The sender's advertised address, or NULL.  The address is not part of the encoded envelope,
+     * but travels in an HTTP header. */
+    const char *raft_addr;
+};
+
+void envelope_encode(const struct envelope *envelope, unsigned char out[ENVELOPE_SIZE]);
+/* Returns ERR_BAD_REQUEST if the bytes are not a valid envelope, or if the two programs have no
+ * frame version in common.  `why` then points to a static sentence that says what is wrong. */
+MUST_CHECK enum err envelope_decode(struct slice bytes, struct envelope *out, const char **why);
+
+#endif

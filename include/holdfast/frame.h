@@ -1,0 +1,202 @@
+/* frame.h - frames: the messages between nodes.  Besides Raft's own messages, they carry
+ * forwarded requests, snapshots and status reports.  docs/internals/PROTOCOL.md has the layouts.
+ *
+ * frame_decode accepts hostile bytes.  What it returns is within the bounds of limits.h, and its
+ * slices point into the input. */
+#ifndef HOLDFAST_FRAME_H
+#define HOLDFAST_FRAME_H
+
+#include <holdfast/blob.h>
+#include <holdfast/command_result.h>
+#include <holdfast/err.h>
+#include <holdfast/leader_view.h>
+#include <holdfast/log_record.h>
+#include <holdfast/member_change.h>
+#include <holdfast/member_report.h>
+#include <holdfast/raft.h>
+#include <holdfast/snapshot_info.h>
+
+enum frame_type {
+    FRAME_RAFT = 1,    /* Carries one Raft message, with its log records if it is an append. */
+    FRAME_FORWARD = 2, /* A follower forwards a client's write to the leader. */
+    FRAME_FORWARD_REPLY = 3,
+    /* A follower asks the leader which index it must apply to serve a linearizable read. */
+    FRAME_READ_INDEX = 4,
+    FRAME_READ_INDEX_REPLY = 5,
+    FRAME_INFO = 6, /* A follower asks the leader for the status of all members. */
+    FRAME_INFO_REPLY = 7,
+    /* The leader asks a member for the digest (checksum) of its state at a log index, to detect
+     * diverged data. */
+    FRAME_DIGEST = 8,
+    FRAME_SNAPSHOT_OPEN = 9, /* A follower asks another member for a snapshot that it can fetch. */
+    FRAME_SNAPSHOT_OPEN_REPLY = 10,
+    FRAME_SNAPSHOT_READ = 11, /* A follower asks for one chunk of an opened snapshot. */
+    FRAME_SNAPSHOT_CHUNK = 12,
+    FRAME_CHANGE = 13, /* A follower forwards a change of the membership to the leader. */
+    FRAME_CHANGE_REPLY = 14,
+    FRAME_DIGEST_REPLY = 15,
+    /* A member sends the leader a signed receipt for the entries that it has acknowledged.  The
+     * leader later returns the receipt, so that the member can detect that its disk has lost those
+     * entries. */
+    FRAME_ACKNOWLEDGED = 16,
+    /* Each member regularly reports its health and its free space to the others. */
+    FRAME_REPORT = 17,
+    /* Answers a FRAME_REPORT whose `request` is not 0, so that the reporter can measure the round
+     * trip and compare the clocks. */
+    FRAME_REPORT_REPLY = 18,
+};
+enum { FRAME_TYPE_LAST = FRAME_REPORT_REPLY };
+
+/* A member's answer when the leader asks for the digest (checksum) of its state at a log index. */
+enum digest_status {
+    DIGEST_TOO_OLD = 0, /* The member applied that entry too long ago to remember the digest. */
+    DIGEST_KNOWN = 1,
+    DIGEST_DIVERGED = 2, /* The member already knows that its state differs from the majority's. */
+};
+
+/* A traced write is forwarded with its W3C trace id (16 bytes) and the sender's span id (8
+ * bytes). */
+enum { FORWARD_TRACE_SIZE = 24 };
+
+/* One decoded frame.  `type` selects the member of the second union. */
+struct frame {
+    enum frame_type type;
+    union {
+        /* A number that the sender chooses and the reply repeats.  FRAME_RAFT does not use it. */
+        uint64_t request;
+        /* In FRAME_ACKNOWLEDGED, the member's signature of the term and the index. */
+        uint64_t proof;
+    };
+    union {
+        struct {
+            struct raft_msg msg;
+            /* For an append, records[i] is the entry with the index msg.append.prev + 1 + i.
+             * frame_decode has verified its checksum.  The array is part of the caller's struct
+             * frame_scratch. */
+            struct record *records;
+            /* The records of an append in encoded form, which the follower writes to its log
+             * unchanged. */
+            struct slice *record_bytes;
+        } raft;
+        struct {
+            uint32_t timeout_ms;
+            raft_term term; /* The term in which the sender believes that the receiver leads. */
+            /* The encoded command, of 1 to COMMAND_SIZE_MAX bytes.  It may be invalid. */
+            struct slice command;
+            /* FORWARD_TRACE_SIZE bytes if the write is traced, otherwise empty. */
+            struct slice trace;
+        } forward;
+        struct {
+            /* If `err` is OK, `result` holds an encoded struct command_result.  An error that is
+             * local to the leader, such as a disk failure, arrives as ERR_INTERNAL. */
+            enum err err;
+            enum outcome outcome;
+            struct slice result;
+        } forward_reply;
+        struct {
+            uint32_t timeout_ms;
+            raft_term term; /* The term in which the sender believes that the receiver leads. */
+            struct member_change change;
+        } change;
+        struct {
+            enum err err;
+            enum outcome outcome;
+            /* After an error, a message for the operator, of at most CHANGE_WHY_MAX bytes. */
+            struct slice why;
+            /* After a success, the encoded configuration that resulted from the change. */
+            struct slice configuration;
+        } change_reply;
+        struct {
+            /* True if the leader may answer from its read lease, without a round of heartbeats. */
+            bool lease;
+        } read_index;
+        struct {
+            bool ok;
+            raft_index index;
+        } read_index_reply;
+        struct leader_view info_reply;
+        struct {
+            /* The sender's applied index.  An older snapshot would be useless to it. */
+            raft_index applied;
+            /* The checksum of a snapshot that arrived damaged and must not be offered again, or
+             * 0. */
+            uint64_t damaged_checksum;
+            /* The size of the largest snapshot that the sender can store, or 0 for no limit. */
+            uint64_t max_size;
+        } snapshot_open;
+        struct {
+            /* The number by which FRAME_SNAPSHOT_READ names this snapshot, or 0 if no snapshot is
+             * available yet. */
+            uint64_t file;
+            uint32_t wait_ms; /* If `file` is 0, the follower should ask again after this delay. */
+            struct snapshot_info info;
+            /* The log indexes at which the sender's terms changed, as text.  The receiver uses them
+             * to find where its own log diverges.  May be empty. */
+            struct slice terms;
+            /* The encoded configuration as of info.index, or empty if the sender does not know
+             * it. */
+            struct slice configuration;
+        } snapshot_open_reply;
+        struct {
+            uint64_t file, offset;
+            uint32_t size; /* The number of bytes to send, from 1 to SNAPSHOT_CHUNK_MAX. */
+        } snapshot_read;
+        struct {
+            uint64_t file, offset, total;
+            /* At most SNAPSHOT_CHUNK_MAX bytes from `offset` on.  If `bytes` is empty and `total`
+             * is 0, the sender no longer has the snapshot. */
+            struct slice bytes;
+        } snapshot_chunk;
+        struct {
+            raft_term term;   /* The term in which the sender leads. */
+            raft_index index; /* The log index for which the leader wants the digest.  Never 0. */
+            /* The latest index at which a majority had the same digest, which is `agreed`.  Both
+             * are 0 until the first agreement. */
+            raft_index agreed_index;
+            uint64_t agreed;
+            /* True if the members' digests at `index` differ, and none of them has a majority. */
+            bool undecided;
+        } digest;
+        struct {
+            enum digest_status status;
+            uint64_t digest; /* The digest is 0 unless `status` is DIGEST_KNOWN. */
+        } digest_reply;
+        struct {
+            raft_term term;
+            raft_index index;
+        } acknowledged;
+        struct member_report report;
+        struct {
+            uint64_t wall_ms;
+            /* An encoded struct roster (the list of members) if the receiver is a witness whose
+             * list is out of date.  Otherwise empty. */
+            struct slice roster;
+        } report_reply;
+    };
+};
+
+/* The memory into which frame_decode puts the records of an append.  It is large, so callers
+ * allocate it once and reuse it. */
+struct frame_scratch {
+    struct record records[RAFT_BATCH_MAX];
+    struct slice record_bytes[RAFT_BATCH_MAX];
+};
+
+/* Returns the encoded frame in a new blob, which the caller owns.  For an append, the function
+ * copies the encoded records from `raft.record_bytes`, and ignores `raft.records`. */
+struct blob *frame_encode(const struct frame *frame);
+
+/* An encoded append takes at most FRAME_OVERHEAD_MAX bytes, plus FRAME_RECORD_OVERHEAD and the
+ * record's own size for each record. */
+enum { FRAME_OVERHEAD_MAX = 128, FRAME_RECORD_OVERHEAD = 4 };
+
+/* Decodes the first frame of `rest`, and removes it from `rest`.  Returns
+ *
+ *     ERR_NOT_FOUND  if `rest` is empty
+ *     ERR_CORRUPT    if the frame or one of its records is invalid or fails its checksum
+ *     ERR_FOREIGN    if the frame is intact, but its type belongs to a later frame version;
+ *                    the frame is removed from `rest`, so the caller can go on with the next */
+MUST_CHECK enum err frame_decode(struct slice *rest, struct frame_scratch *scratch,
+                                 struct frame *out);
+
+#endif

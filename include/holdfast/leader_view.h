@@ -1,0 +1,36 @@
+/* leader_view.h - the status of all members as the leader sees it.  A follower fetches it with a
+ * FRAME_INFO, so that any node can describe the whole cluster. */
+#ifndef HOLDFAST_LEADER_VIEW_H
+#define HOLDFAST_LEADER_VIEW_H
+
+#include <holdfast/limits.h>
+#include <holdfast/member_report.h>
+#include <holdfast/raft.h>
+
+/* What the leader knows about one member. */
+struct info_member {
+    raft_id id;
+    raft_index match;
+    /* The time since the member's last message, or UINT64_MAX if it has sent none in this term. */
+    uint64_t silence_ms;
+    bool voter;
+    enum health health;
+    bool is_needed; /* True if the cluster may stop when this member alone fails. */
+    bool is_weak;   /* True for a voter whose health is too bad to count it towards a majority. */
+    /* Bit i is set if this member cannot reach the voter members[i] of struct leader_view.  Voters
+     * with `is_weak` are left out on both sides. */
+    uint16_t cut;
+    /* The highest cluster version that the member's program supports, or 0 if the leader has not
+     * heard from the member. */
+    uint16_t supported;
+};
+
+struct leader_view {
+    raft_term term;
+    raft_index commit, last;
+    uint8_t may_fail; /* The cluster keeps serving if any `may_fail` more voters fail. */
+    uint32_t n;
+    struct info_member members[MEMBERS_MAX];
+};
+
+#endif

@@ -1,0 +1,63 @@
+/* log_record.h - the encoded form of a Raft log entry, called a record.
+ *
+ * The leader encodes a record once, with a checksum.  The same bytes then travel in append
+ * messages and are stored in every log, so that checksum protects the entry on all networks and
+ * disks.  docs/internals/STORAGE.md has the layout.
+ *
+ * Decoders accept hostile bytes and never read past the end.  The slices that they return point
+ * into their input. */
+#ifndef HOLDFAST_LOG_RECORD_H
+#define HOLDFAST_LOG_RECORD_H
+
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
+#include <holdfast/raft.h>
+
+enum {
+    RECORD_HEADER_SIZE = 32,
+    RECORD_SIZE_MAX = RECORD_HEADER_SIZE + COMMAND_SIZE_MAX,
+};
+
+/* The class of cost that a log entry is allowed when it is applied.  A write is first proposed as
+ * NOT_EXPENSIVE.  If it needs more, it changes nothing, and the leader proposes it again in one of
+ * the expensive classes, which it paces (docs/internals/WORK.md). */
+enum write_cost {
+    EXPENSIVE_READS,   /* The entry may read as much as any transaction is allowed to. */
+    EXPENSIVE_RESULTS, /* The entry reads few keys, but may return many bytes. */
+    NOT_EXPENSIVE,
+};
+
+struct record {
+    raft_index index; /* The index is not stored in the record, but the checksum covers it. */
+    raft_term term;
+    enum raft_kind kind;
+    uint64_t time_ms; /* The leader's wall clock when it proposed the entry. */
+    /* The payload is an encoded command for RAFT_DATA, an encoded configuration for RAFT_MEMBERS,
+     * and empty for RAFT_NOOP. */
+    struct slice payload;
+    enum write_cost cost;
+};
+
+/* Writes only the header that precedes the payload.  The header ends with a checksum of the index,
+ * the rest of the header and the payload. */
+void record_encode_header(const struct record *record, unsigned char out[RECORD_HEADER_SIZE]);
+
+/* Returns the header and the payload in a new blob, which the caller owns. */
+struct blob *record_encode(const struct record *record);
+
+/* Returns ERR_CORRUPT if the checksum or the size is wrong.  A record can be intact and still come
+ * from a newer release, so callers also ask record_unknown_part. */
+MUST_CHECK enum err record_decode(raft_index index, struct slice bytes, struct record *out);
+/* Decodes a record without verifying its checksum.  Use it only for bytes that record_decode has
+ * accepted, or that this process has encoded. */
+struct record record_parse(raft_index index, struct slice bytes);
+
+/* Returns NULL if this program can apply the entry.  Otherwise returns a phrase for an error
+ * message, such as "an unknown command".  A node must never store such an entry in its log.  The
+ * function uses static buffers, so only one thread may call it. */
+const char *record_unknown_part(const struct record *record);
+/* Returns true if this program knows the record's kind and cost.  Does not decode the payload. */
+bool record_type_is_known(const struct record *record);
+
+#endif

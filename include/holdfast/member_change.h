@@ -1,0 +1,43 @@
+/* member_change.h - a request to change the cluster's members, its leader or its version.  A
+ * follower forwards such a request to the leader in a FRAME_CHANGE. */
+#ifndef HOLDFAST_MEMBER_CHANGE_H
+#define HOLDFAST_MEMBER_CHANGE_H
+
+#include <holdfast/limits.h>
+#include <holdfast/raft.h>
+
+enum member_change_type {
+    /* Adds a learner.  The leader promotes it to voter once it has caught up, unless `stay_learner`
+     * is set. */
+    MEMBER_ADD = 1,
+    MEMBER_REMOVE,
+    /* Adds the learner `new_id`, and removes the member `id` in the step that promotes the
+     * learner. */
+    MEMBER_REPLACE,
+    MEMBER_PROMOTE, /* Makes a learner a voter. */
+    MEMBER_MOVE,    /* Changes the raft address of a member. */
+    /* Transfers leadership to the member `id`, or to the best successor if `id` is 0. */
+    MEMBER_LEAD,
+    MEMBER_FINALIZE, /* Raises the cluster version to the highest that all members support. */
+};
+
+struct member_change {
+    enum member_change_type type;
+    raft_id id;     /* The member to add, remove, replace, promote, move or make leader. */
+    raft_id new_id; /* Only MEMBER_REPLACE uses this, for the id of the new member. */
+    /* The address of the new member for MEMBER_ADD and MEMBER_REPLACE, or the member's new address
+     * for MEMBER_MOVE. */
+    char raft_addr[ADDRESS_MAX + 1];
+    /* If a new member itself asks to be added, this is the random id of its data directory.
+     * Otherwise it is 0.  A member that asks itself takes over the id of a learner that an operator
+     * has added for the same address, if that learner has never started. */
+    raft_incarnation incarnation;
+    bool stay_learner;
+    bool witness; /* True if the new member is a witness, a voter that stores no data. */
+    bool force;   /* If set, a learner is promoted even though it lags or is unhealthy. */
+};
+
+/* The most bytes of the message that explains why a change was refused. */
+enum { CHANGE_WHY_MAX = 400 };
+
+#endif

@@ -1,0 +1,96 @@
+/* member_report.h - the status that each member regularly reports to the others in a
+ * FRAME_REPORT: its health, its disk space, and the latencies that it has measured. */
+#ifndef HOLDFAST_MEMBER_REPORT_H
+#define HOLDFAST_MEMBER_REPORT_H
+
+#include <holdfast/limits.h>
+#include <holdfast/raft.h>
+
+/* What a member reports about its disk space.  Each write has a *charge*: an upper bound on the
+ * bytes that it adds to a member's state file.  The leader admits only writes whose charges the
+ * members can store (docs/internals/STORAGE.md, "Space"). */
+struct space_report {
+    /* The member has allocated disk blocks for all writes until the sum of their charges reaches
+     * this total. */
+    uint64_t charge_limit;
+    /* How many bytes of charges the member could store at most, beyond what it has already flushed
+     * to its state file. */
+    uint64_t free_bytes;
+    /* The size of the largest entry that the member's log could take, or 0 if it can take none. */
+    uint64_t entry_bytes;
+    /* If a write waits on the leader for disk space, the leader reports the write's size here, so
+     * that the members allocate that much. */
+    uint64_t wanted_bytes;
+};
+
+/* The health of a member, from best to worst.  If several values apply, the member has the worst of
+ * them (docs/internals/HEALTH.md). */
+enum health {
+    HEALTH_OK,
+    HEALTH_SLOW, /* The member's disk, network or clock is much worse than those of a majority. */
+    HEALTH_DEFRAGMENTING,
+    HEALTH_FULL,   /* The member has no space for new data, but can still apply deletes. */
+    HEALTH_BEHIND, /* The member is catching up, or cannot keep up with the leader. */
+    /* A member with any of the following values cannot lead. */
+    HEALTH_STOPPING,
+    HEALTH_DIVERGED,
+    HEALTH_NO_SPACE, /* The member has no space even for entries that are already committed. */
+    /* A member with any of the following values cannot vote either. */
+    HEALTH_HUNG,    /* The member's disk has stopped responding. */
+    HEALTH_DAMAGED, /* The member's state is damaged, and it is fetching a new one. */
+    HEALTH_DOWN,
+    HEALTHS
+};
+const char *health_name(enum health health);
+
+/* The reasons for which a member can have the health HEALTH_SLOW. */
+enum degradation { DEGRADED_DISK, DEGRADED_NETWORK, DEGRADED_CLOCK, DEGRADATIONS };
+const char *degradation_name(enum degradation degradation);
+
+/* A report encodes its `pause_ms` in one byte, as a multiple of this step. */
+enum { PAUSE_STEP_MS = 100 };
+
+/* What a member has recently measured about its disk and its links to the other members. */
+struct measurements {
+    /* How long a write to the member's log takes, or 0 if that is not known. */
+    uint32_t log_write_us;
+    uint8_t degraded; /* Bit d is set if the member is slow for the reason d of enum degradation. */
+    /* The number of peers that answer the member, and so of the elements in `peer` and
+     * `round_trip_us`. */
+    uint8_t n;
+    /* Bit i is set if the link to peer[i] is blocked: small messages get through, but large ones do
+     * not. */
+    uint16_t blocked;
+    raft_id peer[MEMBERS_MAX];
+    uint32_t round_trip_us[MEMBERS_MAX];
+};
+/* Returns 0 if `peer` does not answer the member that made the measurements. */
+uint32_t measured_round_trip_us(const struct measurements *measured, raft_id peer);
+bool measured_is_blocked(const struct measurements *measured, raft_id peer);
+
+/* The status that a member regularly sends to the other members. */
+struct member_report {
+    enum health health;
+    struct space_report space;
+    uint32_t write_ms; /* How long the sender's latest log write took, or has taken so far. */
+    /* For how long the sender may stall while it waits for pages from its disk.  The receiver adds
+     * this time to its timeouts.  The maximum is 255 * PAUSE_STEP_MS. */
+    uint32_t pause_ms;
+    struct measurements measured;
+    uint8_t priority; /* The value of the sender's flag --leader-priority. */
+    /* If not 0, an operator has chosen the receiver as the leader for this term.  The receiver then
+     * does not hand leadership to a member with a higher priority. */
+    raft_term pinned_term;
+    /* True if the sender has had a leader for longer than an election takes. */
+    bool has_lasting_leader;
+    /* True if the sender is a witness, a voter that stores no log.  Only a witness sets `mark` and
+     * `roster_checksum`. */
+    bool witness;
+    /* The last log entry that the witness has acknowledged. */
+    struct raft_position mark;
+    /* The checksum of the witness's list of members.  If the leader's list differs, the leader
+     * sends it in the reply. */
+    uint64_t roster_checksum;
+};
+
+#endif

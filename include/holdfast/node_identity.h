@@ -1,0 +1,53 @@
+/* node_identity.h - the ids of members, data directories and clusters, and the rules for valid
+ * node names and addresses. */
+#ifndef HOLDFAST_NODE_IDENTITY_H
+#define HOLDFAST_NODE_IDENTITY_H
+
+#include <holdfast/blob.h>
+#include <holdfast/raft.h>
+
+/* An incarnation is a random id of this size that a data directory gets when it is created. */
+enum { INCARNATION_SIZE = 16 };
+/* Each data directory has a secret key of this size.  The node signs some messages with the key,
+ * and verifies them when they come back.  That is how it detects that its disk has lost writes, or
+ * that a copy of its directory is running. */
+enum { DIRECTORY_KEY_SIZE = 16 };
+
+/* An incarnation is the random id of a data directory.  Returns the 64 bits of it that the Raft
+ * core uses, which are never 0. */
+raft_incarnation raft_incarnation_of(const unsigned char incarnation[INCARNATION_SIZE]);
+
+/* Returns the Raft id of a founding member: a hash of its raft address, never 0.  So all nodes that
+ * start with the same list of addresses agree on the ids. */
+raft_id id_of_address(const char *raft_addr);
+
+/* Returns the id of a new cluster: a hash of its founding members' ids, never 0.  The order of
+ * `ids` does not matter. */
+uint64_t cluster_id_of(const raft_id *ids, uint32_t n);
+
+/* A lineage says which cluster's data a cluster descends from, and when it took over.  `holdfast
+ * recover` and `holdfast restore` create a cluster with the same `origin` as the old one, and a
+ * later `founded_ms`.  So a node can tell that a newer copy has replaced its cluster. */
+struct lineage {
+    uint64_t origin; /* The id of the original cluster, which began without data. */
+    /* The wall-clock time of the recovery or restore, or 0 for the original cluster. */
+    uint64_t founded_ms;
+};
+enum { LINEAGE_TEXT_MAX = 40 };
+
+/* Returns the lineage of a cluster that is founded now, from data of the cluster `old` that was
+ * last written at `written_ms`.  The result supersedes `old` even if the clock is behind. */
+struct lineage lineage_next(struct lineage old, uint64_t written_ms, uint64_t now_ms);
+bool lineage_supersedes(struct lineage newer, struct lineage older);
+/* Formats a lineage as it appears in files and messages: "57d3a6d5f0c0a1b2/1798430400000". */
+void lineage_text(struct lineage lineage, char out[LINEAGE_TEXT_MAX]);
+bool lineage_parse(const char *text, struct lineage *out);
+
+/* A valid node name has 1 to NODE_NAME_MAX bytes of UTF-8, without control characters. */
+bool node_name_valid(struct slice name);
+
+/* A valid address has the form host:port, and at most ADDRESS_MAX bytes.  The host is a name, an
+ * IPv4 address, or an IPv6 address in brackets.  The port is from 0 to 65535. */
+bool address_valid(struct slice address);
+
+#endif
