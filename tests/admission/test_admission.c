@@ -1,12 +1,12 @@
 /* test_admission.c - credentials, root tokens, rates and the audit log. */
 #include "src/admission/credential.h"
 #include "src/admission/rate_limiter.h"
+#include "tests/support/test.h"
 
 #include <holdfast/admission.h>
 #include <holdfast/base64.h>
 #include <holdfast/values.h>
 
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -14,9 +14,28 @@
 
 static char why[WHY_MAX];
 
+static void make_directory(void)
+{
+    if (mkdtemp(directory) == NULL) {
+        perror(directory);
+        exit(EXIT_FAILURE);
+    }
+    snprintf(path, sizeof path, "%s/tokens", directory);
+    snprintf(audit, sizeof audit, "%s/audit", directory);
+}
+
+static void remove_directory(void)
+{
+    unlink(path);
+    unlink(audit);
+    rmdir(directory);
+}
+
+TEST_SETTINGS(.before_all = make_directory, .after_all = remove_directory, .timeout_s = 60);
+
 /* ---- the header */
 
-START_TEST(an_authorization_header_is_bearer_or_basic)
+TEST(an_authorization_header_is_bearer_or_basic)
 {
     static const struct {
         const char *header, *name, *secret; /* secret NULL: refused */
@@ -50,9 +69,8 @@ START_TEST(an_authorization_header_is_bearer_or_basic)
         }
     }
 }
-END_TEST
 
-START_TEST(an_authorization_header_of_any_length_is_read_or_refused)
+TEST(an_authorization_header_of_any_length_is_read_or_refused)
 {
     for (size_t size = 0; size < 1024; size++) {
         char text[1024 + 32] = "Bearer ", basic[2048] = "Basic ";
@@ -66,7 +84,6 @@ START_TEST(an_authorization_header_of_any_length_is_read_or_refused)
                   (size >= CREDENTIAL_SECRET_MIN && size <= CREDENTIAL_SECRET_MAX));
     }
 }
-END_TEST
 
 static bool identify_login(struct admission *admission, const char *text, struct credential *out)
 {
@@ -75,7 +92,7 @@ static bool identify_login(struct admission *admission, const char *text, struct
     return admission_identify(admission, header, NULL, 1, out, why);
 }
 
-START_TEST(a_login_token_expires_when_unused_and_cannot_be_altered)
+TEST(a_login_token_expires_when_unused_and_cannot_be_altered)
 {
     struct auth_token user = { .id = 5 };
     struct admission *admission, *other;
@@ -108,10 +125,9 @@ START_TEST(a_login_token_expires_when_unused_and_cannot_be_altered)
     admission_close(admission);
     admission_close(other);
 }
-END_TEST
 
 /* Anyone with an expired login token can compute the user's digest, but not the salt. */
-START_TEST(the_digest_of_a_user_does_not_open_a_sealed_login_token)
+TEST(the_digest_of_a_user_does_not_open_a_sealed_login_token)
 {
     struct auth_token user = { .id = 5 }, without_salt = user;
     struct admission *admission;
@@ -134,9 +150,8 @@ START_TEST(the_digest_of_a_user_does_not_open_a_sealed_login_token)
     blob_unref(sealed);
     admission_close(admission);
 }
-END_TEST
 
-START_TEST(a_new_token_is_recognised_by_its_text)
+TEST(a_new_token_is_recognised_by_its_text)
 {
     struct auth_token token = { 0 }, other = { 0 };
     char text[TOKEN_TEXT_SIZE + 1], second[TOKEN_TEXT_SIZE + 1];
@@ -155,7 +170,6 @@ START_TEST(a_new_token_is_recognised_by_its_text)
     ck_assert(!credential_is_token(slice_text(text), &credential));
     ck_assert(!credential_is_token(slice_of(second, TOKEN_TEXT_SIZE - 1), &credential));
 }
-END_TEST
 
 /* ---- root tokens */
 
@@ -176,7 +190,7 @@ static enum credential_kind kind_of(struct admission *admission, const char *aut
     return admission_identify(admission, authorization, NULL, now_ms, &credential, why) ? credential.kind : CREDENTIAL_UNCHECKED;
 }
 
-START_TEST(root_tokens_can_be_rotated_without_downtime)
+TEST(root_tokens_can_be_rotated_without_downtime)
 {
     struct admission_config config = { .auth = true, .root_token_file = path };
     struct admission *admission;
@@ -199,9 +213,8 @@ START_TEST(root_tokens_can_be_rotated_without_downtime)
     ck_assert(admission_reload(admission, why));
     admission_close(admission);
 }
-END_TEST
 
-START_TEST(a_bad_root_token_file_is_refused_with_a_hint)
+TEST(a_bad_root_token_file_is_refused_with_a_hint)
 {
     struct admission_config config = { .auth = true, .root_token_file = path };
     struct admission *admission;
@@ -227,11 +240,10 @@ START_TEST(a_bad_root_token_file_is_refused_with_a_hint)
                       why);
     }
 }
-END_TEST
 
 /* ---- rates */
 
-START_TEST(a_rate_limit_allows_a_burst_and_then_a_steady_rate)
+TEST(a_rate_limit_allows_a_burst_and_then_a_steady_rate)
 {
     struct rate_limiter *limiter = rate_limiter_new(10, 1000, 64);
     for (int i = 0; i < 10; i++) {
@@ -250,9 +262,8 @@ START_TEST(a_rate_limit_allows_a_burst_and_then_a_steady_rate)
     ck_assert(rate_limiter_wait_ms(limiter, 7, 6000) > 1000000);
     rate_limiter_free(limiter);
 }
-END_TEST
 
-START_TEST(many_clients_do_not_evict_one_that_is_over_its_limit)
+TEST(many_clients_do_not_evict_one_that_is_over_its_limit)
 {
     struct rate_limiter *limiter = rate_limiter_new(10, 1000, 64);
     rate_limiter_charge(limiter, 7, 100, 5000);
@@ -261,7 +272,6 @@ START_TEST(many_clients_do_not_evict_one_that_is_over_its_limit)
     ck_assert(rate_limiter_wait_ms(limiter, 7, 5000) > 0);
     rate_limiter_free(limiter);
 }
-END_TEST
 
 static uint64_t sender_at(struct admission *admission, const char *address)
 {
@@ -269,7 +279,7 @@ static uint64_t sender_at(struct admission *admission, const char *address)
                                 admission_address_key(admission, address));
 }
 
-START_TEST(addresses_of_one_subnet_share_a_rate_limit)
+TEST(addresses_of_one_subnet_share_a_rate_limit)
 {
     struct admission *admission;
     ck_assert(admission_open(&(struct admission_config){ .identity_rate = 1 }, &admission, why));
@@ -280,9 +290,8 @@ START_TEST(addresses_of_one_subnet_share_a_rate_limit)
     ck_assert(sender_at(admission, "fe80::1%eth0") == sender_at(admission, "fe80::2"));
     admission_close(admission);
 }
-END_TEST
 
-START_TEST(an_unknown_token_is_rate_limited_by_client_address)
+TEST(an_unknown_token_is_rate_limited_by_client_address)
 {
     struct admission *admission;
     struct auth_token token = { 0 }, invented = { 0 };
@@ -311,9 +320,8 @@ START_TEST(an_unknown_token_is_rate_limited_by_client_address)
     ck_assert(admission_client_key(admission, &verified, address) == address);
     admission_close(admission);
 }
-END_TEST
 
-START_TEST(every_verified_token_has_its_own_rate_limit)
+TEST(every_verified_token_has_its_own_rate_limit)
 {
     struct admission *admission;
     struct credential credential = { .kind = CREDENTIAL_TOKEN };
@@ -329,9 +337,8 @@ START_TEST(every_verified_token_has_its_own_rate_limit)
     ck_assert_uint_ge(own, TOKENS_MAX - 20);
     admission_close(admission);
 }
-END_TEST
 
-START_TEST(an_address_with_many_failures_is_slowed_down_for_a_while)
+TEST(an_address_with_many_failures_is_slowed_down_for_a_while)
 {
     struct admission *admission;
     unsigned n = 0;
@@ -346,7 +353,6 @@ START_TEST(an_address_with_many_failures_is_slowed_down_for_a_while)
     ck_assert(!admission_has_failures(admission, 200 * 1000));
     admission_close(admission);
 }
-END_TEST
 
 /* ---- the audit log */
 
@@ -360,7 +366,7 @@ static void expect_audit(const char *text)
     ck_assert_str_eq(got, text);
 }
 
-START_TEST(the_audit_log_is_private_and_can_be_reopened)
+TEST(the_audit_log_is_private_and_can_be_reopened)
 {
     struct admission_config config = { .audit_log = audit };
     struct admission *admission;
@@ -381,9 +387,8 @@ START_TEST(the_audit_log_is_private_and_can_be_reopened)
     expect_audit("{\"b\":2}\n");
     unlink(old);
 }
-END_TEST
 
-START_TEST(excess_refusals_are_counted_instead_of_logged)
+TEST(excess_refusals_are_counted_instead_of_logged)
 {
     struct admission *admission;
     unsigned lines = 0;
@@ -403,9 +408,8 @@ START_TEST(excess_refusals_are_counted_instead_of_logged)
     ck_assert_uint_eq(admission_take_omitted(admission, 9000), 0);
     admission_close(admission);
 }
-END_TEST
 
-START_TEST(a_full_disk_does_not_block_the_audit_log_callers)
+TEST(a_full_disk_does_not_block_the_audit_log_callers)
 {
     struct admission *admission;
     ck_assert(admission_open(&(struct admission_config){ .audit_log = "/dev/full" }, &admission, why));
@@ -414,41 +418,4 @@ START_TEST(a_full_disk_does_not_block_the_audit_log_callers)
     admission_close(admission);
     ck_assert(!admission_open(&(struct admission_config){ .audit_log = "/nowhere/audit" }, &admission, why));
     ck_assert_ptr_nonnull(strstr(why, "/nowhere/audit"));
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("admission");
-    TCase *tests = tcase_create("admission");
-    if (mkdtemp(directory) == NULL)
-        return 1;
-    snprintf(path, sizeof path, "%s/tokens", directory);
-    snprintf(audit, sizeof audit, "%s/audit", directory);
-    suite_add_tcase(suite, tests);
-    tcase_add_test(tests, an_authorization_header_is_bearer_or_basic);
-    tcase_add_test(tests, an_authorization_header_of_any_length_is_read_or_refused);
-    tcase_set_timeout(tests, 60);
-    tcase_add_test(tests, a_login_token_expires_when_unused_and_cannot_be_altered);
-    tcase_add_test(tests, the_digest_of_a_user_does_not_open_a_sealed_login_token);
-    tcase_add_test(tests, a_new_token_is_recognised_by_its_text);
-    tcase_add_test(tests, root_tokens_can_be_rotated_without_downtime);
-    tcase_add_test(tests, a_bad_root_token_file_is_refused_with_a_hint);
-    tcase_add_test(tests, a_rate_limit_allows_a_burst_and_then_a_steady_rate);
-    tcase_add_test(tests, many_clients_do_not_evict_one_that_is_over_its_limit);
-    tcase_add_test(tests, addresses_of_one_subnet_share_a_rate_limit);
-    tcase_add_test(tests, an_unknown_token_is_rate_limited_by_client_address);
-    tcase_add_test(tests, every_verified_token_has_its_own_rate_limit);
-    tcase_add_test(tests, an_address_with_many_failures_is_slowed_down_for_a_while);
-    tcase_add_test(tests, the_audit_log_is_private_and_can_be_reopened);
-    tcase_add_test(tests, excess_refusals_are_counted_instead_of_logged);
-    tcase_add_test(tests, a_full_disk_does_not_block_the_audit_log_callers);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    unlink(path);
-    unlink(audit);
-    rmdir(directory);
-    return failed > 0;
 }

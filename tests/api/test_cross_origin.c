@@ -1,7 +1,7 @@
 /* test_cross_origin.c - which requests of browsers a node serves. */
 #include "src/api/security/cross_origin.h"
+#include "tests/support/test.h"
 
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -18,7 +18,7 @@ static bool may(struct browser_headers headers)
     return allowed;
 }
 
-START_TEST(clients_without_browser_headers_are_served)
+TEST(clients_without_browser_headers_are_served)
 {
     ck_assert(may((struct browser_headers){ .host = "localhost:8001" }));
     ck_assert(may((struct browser_headers){ .host = "127.0.0.1:8001", .reads = true }));
@@ -26,18 +26,16 @@ START_TEST(clients_without_browser_headers_are_served)
     ck_assert(may((struct browser_headers){ .host = "node1" }));
     ck_assert(may((struct browser_headers){ 0 }));
 }
-END_TEST
 
-START_TEST(dns_rebinding_is_refused)
+TEST(dns_rebinding_is_refused)
 {
     ck_assert(!may((struct browser_headers){ .host = "evil.example.org:8001", .reads = true }));
     ck_assert(!may((struct browser_headers){ .host = "127.0.0.1.evil.org", .reads = true }));
     ck_assert(!may((struct browser_headers){ .host = "xlb.example.net" }));
     ck_assert(!may((struct browser_headers){ .host = "cluster.local.evil.org" }));
 }
-END_TEST
 
-START_TEST(the_host_is_checked_only_where_rebinding_is_possible)
+TEST(the_host_is_checked_only_where_rebinding_is_possible)
 {
     const char *evil = "evil.org:8001", *page = "http://evil.org:8001";
     ck_assert(may((struct browser_headers){ .host = evil, .needs_origin = true }));
@@ -53,17 +51,15 @@ START_TEST(the_host_is_checked_only_where_rebinding_is_possible)
     ck_assert(!may((struct browser_headers){ .host = "etcd.svc.evil.org" }));
     ck_assert(!may((struct browser_headers){ .host = "evil.org." }));
 }
-END_TEST
 
-START_TEST(allowed_host_names_are_served)
+TEST(allowed_host_names_are_served)
 {
     ck_assert(may((struct browser_headers){ .host = "DB.example.com:8001" }));
     ck_assert(may((struct browser_headers){ .host = "lb.example.net" }));
     ck_assert(may((struct browser_headers){ .host = "holdfast-0.holdfast.default.svc.cluster.local:8001" }));
 }
-END_TEST
 
-START_TEST(pages_of_other_origins_are_refused)
+TEST(pages_of_other_origins_are_refused)
 {
     ck_assert(!may((struct browser_headers){ .host = "localhost:8001", .origin = "https://evil.org" }));
     ck_assert(!may((struct browser_headers){ .host = "localhost:8001", .origin = "null" }));
@@ -75,9 +71,8 @@ START_TEST(pages_of_other_origins_are_refused)
     ck_assert(!may((struct browser_headers){ .host = "localhost:8001", .fetch_site = "cross-site",
                                              .fetch_mode = "navigate" })); /* a form */
 }
-END_TEST
 
-START_TEST(same_origin_allowed_origins_and_links_are_served)
+TEST(same_origin_allowed_origins_and_links_are_served)
 {
     ck_assert(may((struct browser_headers){ .host = "localhost:8001", .origin = "http://localhost:8001" }));
     ck_assert(may((struct browser_headers){ .host = "localhost:8001", .origin = "http://localhost:3000" }));
@@ -86,23 +81,4 @@ START_TEST(same_origin_allowed_origins_and_links_are_served)
     ck_assert(may((struct browser_headers){ .host = "localhost:8001", .fetch_site = "same-origin" }));
     ck_assert(may((struct browser_headers){ .host = "localhost:8001", .fetch_site = "cross-site",
                                             .fetch_mode = "navigate", .reads = true }));
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("browsers");
-    TCase *tcase = tcase_create("browsers");
-    tcase_add_test(tcase, clients_without_browser_headers_are_served);
-    tcase_add_test(tcase, dns_rebinding_is_refused);
-    tcase_add_test(tcase, the_host_is_checked_only_where_rebinding_is_possible);
-    tcase_add_test(tcase, allowed_host_names_are_served);
-    tcase_add_test(tcase, pages_of_other_origins_are_refused);
-    tcase_add_test(tcase, same_origin_allowed_origins_and_links_are_served);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -2,9 +2,9 @@
 #include <holdfast/base64.h>
 #include "src/api/json_scan.h"
 #include "src/api/rest/json_reader.h"
+#include "tests/support/test.h"
 #include <holdfast/json.h>
 
-#include <check.h>
 #include <cjson/cJSON.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -19,7 +19,9 @@ static void expect_out(struct json *out, const char *expected)
     json_fini(out);
 }
 
-START_TEST(commas_appear_only_between_elements)
+TEST_SETTINGS(.timeout_s = 60);
+
+TEST(commas_appear_only_between_elements)
 {
     struct json out;
     json_init(&out);
@@ -42,9 +44,8 @@ START_TEST(commas_appear_only_between_elements)
     expect_out(&out, "{\"a\":1,\"b\":[2,{},null,true,\"\",\"{[:\",false],\"c\":[],"
                      "\"d\":\"0000000000000abc\"}");
 }
-END_TEST
 
-START_TEST(numbers_keep_all_64_bits)
+TEST(numbers_keep_all_64_bits)
 {
     struct json out;
     json_init(&out);
@@ -55,9 +56,8 @@ START_TEST(numbers_keep_all_64_bits)
     json_close(&out, ']');
     expect_out(&out, "[0,9007199254740993,18446744073709551615]");
 }
-END_TEST
 
-START_TEST(strings_are_escaped)
+TEST(strings_are_escaped)
 {
     struct json out;
     json_init(&out);
@@ -67,9 +67,8 @@ START_TEST(strings_are_escaped)
     json_string(&out, NULL, slice_text("\xc3\xa4\xff\"\xc3"));
     expect_out(&out, "\"\xc3\xa4\\ufffd\\\"\\ufffd\"");
 }
-END_TEST
 
-START_TEST(binary_data_is_written_in_base64)
+TEST(binary_data_is_written_in_base64)
 {
     static const struct {
         struct slice bytes;
@@ -95,9 +94,8 @@ START_TEST(binary_data_is_written_in_base64)
         expect_out(&out, rows[i].expected);
     }
 }
-END_TEST
 
-START_TEST(the_scan_stops_at_the_first_byte_that_needs_escaping)
+TEST(the_scan_stops_at_the_first_byte_that_needs_escaping)
 {
     unsigned char bytes[40];
     for (size_t at = 0; at < 32; at++) {
@@ -110,9 +108,8 @@ START_TEST(the_scan_stops_at_the_first_byte_that_needs_escaping)
         }
     }
 }
-END_TEST
 
-START_TEST(the_buffer_grows_for_large_output)
+TEST(the_buffer_grows_for_large_output)
 {
     struct json out;
     size_t size = 300 * 1000;
@@ -126,11 +123,10 @@ START_TEST(the_buffer_grows_for_large_output)
     json_fini(&out);
     free(text);
 }
-END_TEST
 
 /* ---- base64 */
 
-START_TEST(base64_round_trips_and_is_canonical)
+TEST(base64_round_trips_and_is_canonical)
 {
     unsigned char bytes[256], back[256];
     char text[BASE64_ENCODED_SIZE(256)];
@@ -151,7 +147,6 @@ START_TEST(base64_round_trips_and_is_canonical)
         ck_assert_msg(!base64_decode(BASE64_STANDARD, slice_text(wrong[i]), back, &size), "%s",
                       wrong[i]);
 }
-END_TEST
 
 /* ---- in: what is JSON */
 
@@ -178,7 +173,7 @@ static const char *const wrong_json[] = {
 };
 /* clang-format on */
 
-START_TEST(the_parser_follows_rfc_8259)
+TEST(the_parser_follows_rfc_8259)
 {
     for (size_t i = 0; i < sizeof right_json / sizeof right_json[0]; i++)
         ck_assert_msg(is_json(slice_text(right_json[i])), "is JSON: %s", right_json[i]);
@@ -187,9 +182,8 @@ START_TEST(the_parser_follows_rfc_8259)
     ck_assert(!is_json(slice_of("{}\0", 3)));
     ck_assert(!is_json(slice_of("\"a\0b\"", 5)));
 }
-END_TEST
 
-START_TEST(each_byte_in_a_string_is_validated)
+TEST(each_byte_in_a_string_is_validated)
 {
     for (unsigned c = 0; c < 256; c++) {
         char body[] = "\"?\"";
@@ -207,9 +201,8 @@ START_TEST(each_byte_in_a_string_is_validated)
         ck_assert_ptr_nonnull(strstr(problem.message, "UTF-8"));
     }
 }
-END_TEST
 
-START_TEST(an_escaped_nul_is_refused_with_a_hint)
+TEST(an_escaped_nul_is_refused_with_a_hint)
 {
     struct problem problem;
     ck_assert(!json_scan_body(slice_text("{\"value\":\"a\\u0000b\"}"), &problem));
@@ -217,9 +210,8 @@ START_TEST(an_escaped_nul_is_refused_with_a_hint)
     ck_assert_ptr_nonnull(strstr(problem.message, "byte 11"));
     ck_assert_ptr_nonnull(strstr(problem.hint, "value_b64"));
 }
-END_TEST
 
-START_TEST(depth_and_number_of_values_have_a_bound)
+TEST(depth_and_number_of_values_have_a_bound)
 {
     struct problem problem;
     char nested[2 * (JSON_DEPTH_MAX + 1)];
@@ -240,9 +232,8 @@ START_TEST(depth_and_number_of_values_have_a_bound)
     ck_assert_int_eq(problem.err, ERR_TOO_LARGE);
     free(many);
 }
-END_TEST
 
-START_TEST(a_stream_is_parsed_value_by_value_with_exact_numbers)
+TEST(a_stream_is_parsed_value_by_value_with_exact_numbers)
 {
     struct problem problem;
     struct slice text = slice_text(" {\"a\":[9223372036854775807,-1.5e+3,\"7 }\\\"\"]}\n{} 0 {\"a\":01}");
@@ -262,7 +253,6 @@ START_TEST(a_stream_is_parsed_value_by_value_with_exact_numbers)
     ck_assert_ptr_null(json_scan_next(&text, &problem));
     ck_assert_ptr_nonnull(strstr(problem.message, "UTF-8"));
 }
-END_TEST
 
 /* ---- in: what members say */
 
@@ -284,7 +274,7 @@ static const char *read_object(const char *body, struct json_value *values)
     return good ? NULL : problem.message;
 }
 
-START_TEST(json_fields_must_be_known_unique_and_well_typed)
+TEST(json_fields_must_be_known_unique_and_well_typed)
 {
     static const struct {
         const char *body, *message;
@@ -322,9 +312,8 @@ START_TEST(json_fields_must_be_known_unique_and_well_typed)
     ck_assert_uint_eq(values[2].count, 9007199254740991u);
     ck_assert_ptr_null(values[3].first);
 }
-END_TEST
 
-START_TEST(parsing_stops_at_the_first_unknown_field)
+TEST(parsing_stops_at_the_first_unknown_field)
 {
     size_t size = 16 * 1000, used = 1;
     char *body = malloc(size + 64);
@@ -336,7 +325,6 @@ START_TEST(parsing_stops_at_the_first_unknown_field)
     ck_assert_ptr_nonnull(strstr(read_object(body, values), "unknown member \"m0\""));
     free(body);
 }
-END_TEST
 
 /* ---- in: the value of a PUT */
 
@@ -353,7 +341,7 @@ static void expect_put_value(const char *body, struct slice expected)
     cJSON_Delete(tree);
 }
 
-START_TEST(a_put_body_has_exactly_one_value)
+TEST(a_put_body_has_exactly_one_value)
 {
     static const char *const refused[] = {
         "",
@@ -381,9 +369,8 @@ START_TEST(a_put_body_has_exactly_one_value)
     for (size_t i = 0; i < sizeof refused / sizeof refused[0]; i++)
         expect_put_value(refused[i], slice_of(NULL, 0));
 }
-END_TEST
 
-START_TEST(every_byte_goes_through_base64_and_back)
+TEST(every_byte_goes_through_base64_and_back)
 {
     unsigned char bytes[256];
     char body[512] = "{\"value_b64\":\"";
@@ -393,34 +380,4 @@ START_TEST(every_byte_goes_through_base64_and_back)
     size += base64_encode(BASE64_STANDARD, slice_of(bytes, 256), body + size);
     memcpy(body + size, "\"}", 2);
     expect_put_value(body, slice_of(bytes, sizeof bytes));
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("server_json");
-    TCase *tcase = tcase_create("json");
-    tcase_add_test(tcase, commas_appear_only_between_elements);
-    tcase_add_test(tcase, numbers_keep_all_64_bits);
-    tcase_add_test(tcase, strings_are_escaped);
-    tcase_add_test(tcase, binary_data_is_written_in_base64);
-    tcase_add_test(tcase, the_scan_stops_at_the_first_byte_that_needs_escaping);
-    tcase_add_test(tcase, the_buffer_grows_for_large_output);
-    tcase_add_test(tcase, base64_round_trips_and_is_canonical);
-    tcase_add_test(tcase, the_parser_follows_rfc_8259);
-    tcase_add_test(tcase, each_byte_in_a_string_is_validated);
-    tcase_add_test(tcase, an_escaped_nul_is_refused_with_a_hint);
-    tcase_add_test(tcase, depth_and_number_of_values_have_a_bound);
-    tcase_add_test(tcase, a_stream_is_parsed_value_by_value_with_exact_numbers);
-    tcase_add_test(tcase, json_fields_must_be_known_unique_and_well_typed);
-    tcase_add_test(tcase, parsing_stops_at_the_first_unknown_field);
-    tcase_add_test(tcase, a_put_body_has_exactly_one_value);
-    tcase_add_test(tcase, every_byte_goes_through_base64_and_back);
-    tcase_set_timeout(tcase, 60);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

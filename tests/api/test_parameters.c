@@ -2,9 +2,9 @@
  * bytes in errors. */
 #include "src/api/rest/cursor.h"
 #include "src/api/parameters.h"
+#include "tests/support/test.h"
 
 #include <holdfast/text.h>
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -69,7 +69,7 @@ static bool parse_one(const char *name, struct slice value, struct parameters *o
 
 /* ---- parameters */
 
-START_TEST(without_parameters_the_defaults_hold)
+TEST(without_parameters_the_defaults_hold)
 {
     struct http_request request = { .if_match = NULL };
     struct parameters parameters;
@@ -82,9 +82,8 @@ START_TEST(without_parameters_the_defaults_hold)
     ck_assert(parameters.max_stale_ms == UINT64_MAX);
     ck_assert(!parameters.redirect && !parameters.raw && !parameters.descending && !parameters.count_only);
 }
-END_TEST
 
-START_TEST(numbers_are_digits_and_fit_64_bits)
+TEST(numbers_are_digits_and_fit_64_bits)
 {
     static const char *const wrong[] = { "",
                                          "-1",
@@ -107,9 +106,8 @@ START_TEST(numbers_are_digits_and_fit_64_bits)
     ck_assert(slice_number(slice_text("0"), &number) && number == 0);
     ck_assert(slice_number(slice_text("007"), &number) && number == 7);
 }
-END_TEST
 
-START_TEST(durations_have_a_unit)
+TEST(durations_have_a_unit)
 {
     static const struct {
         const char *text;
@@ -146,9 +144,8 @@ START_TEST(durations_have_a_unit)
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++)
         ck_assert_msg(!text_read_duration(slice_text(wrong[i]), &ms), "%s", wrong[i]);
 }
-END_TEST
 
-START_TEST(invalid_values_are_named_in_the_error)
+TEST(invalid_values_are_named_in_the_error)
 {
     static const struct {
         const char *name, *value, *message;
@@ -180,9 +177,8 @@ START_TEST(invalid_values_are_named_in_the_error)
     ck_assert(!parse_one("consistency", slice_of("stale\0", 6), &parameters, &problem));
     ck_assert(!parse_one("timeout", slice_of("1s\0", 3), &parameters, &problem));
 }
-END_TEST
 
-START_TEST(keys_and_bounds_have_at_most_8192_bytes)
+TEST(keys_and_bounds_have_at_most_8192_bytes)
 {
     static const char *const names[] = { "key", "prefix", "start", "end" };
     char bytes[8193];
@@ -196,9 +192,8 @@ START_TEST(keys_and_bounds_have_at_most_8192_bytes)
         ck_assert_ptr_nonnull(strstr(problem.message, "8192"));
     }
 }
-END_TEST
 
-START_TEST(a_flag_without_value_is_on)
+TEST(a_flag_without_value_is_on)
 {
     struct parameters parameters;
     struct problem problem;
@@ -209,9 +204,8 @@ START_TEST(a_flag_without_value_is_on)
     struct http_request request = { .query = { { "redirect", slice_text("0") } } };
     ck_assert(parameters_parse(&request, ALL, &redirecting, &parameters, &problem) && !parameters.redirect);
 }
-END_TEST
 
-START_TEST(parameters_unknown_to_the_route_are_refused)
+TEST(parameters_unknown_to_the_route_are_refused)
 {
     struct http_request request = { .query = { { "limit", slice_text("5") } } };
     struct parameters parameters;
@@ -222,9 +216,8 @@ START_TEST(parameters_unknown_to_the_route_are_refused)
     ck_assert(!parameters_parse(&request, 0, &defaults, &parameters, &problem));
     ck_assert_str_eq(problem.hint, "this path takes no parameters");
 }
-END_TEST
 
-START_TEST(a_bound_on_staleness_means_a_stale_read)
+TEST(a_bound_on_staleness_means_a_stale_read)
 {
     struct parameters parameters;
     struct problem problem;
@@ -237,7 +230,6 @@ START_TEST(a_bound_on_staleness_means_a_stale_read)
     both.query[1].value = slice_text("stale");
     ck_assert(parameters_parse(&both, ALL, &defaults, &parameters, &problem));
 }
-END_TEST
 
 /* ---- conditions */
 
@@ -266,7 +258,7 @@ static const char *condition_of(const char *if_match, const char *if_none_match,
     return text;
 }
 
-START_TEST(condition_headers_and_parameters_are_parsed)
+TEST(condition_headers_and_parameters_are_parsed)
 {
     ck_assert_str_eq(condition_of(NULL, NULL, NULL), "none");
     ck_assert_str_eq(condition_of("\"58\"", NULL, NULL), "revision 58");
@@ -297,7 +289,6 @@ START_TEST(condition_headers_and_parameters_are_parsed)
     ck_assert_str_eq(condition_of("*", NULL, "58"), "bad");
     ck_assert_str_eq(condition_of(NULL, "*", "1"), "bad");
 }
-END_TEST
 
 /* ---- cursors */
 
@@ -310,7 +301,7 @@ static struct list_query query_of(const char *prefix, const char *start, const c
                                  .descending = descending };
 }
 
-START_TEST(a_cursor_is_valid_only_for_its_own_query)
+TEST(a_cursor_is_valid_only_for_its_own_query)
 {
     const struct list_query queries[] = {
         query_of("app/", "", "", false), query_of("app/", "", "", true),
@@ -337,9 +328,8 @@ START_TEST(a_cursor_is_valid_only_for_its_own_query)
                                  &problem));
     }
 }
-END_TEST
 
-START_TEST(a_cursor_holds_any_key)
+TEST(a_cursor_holds_any_key)
 {
     struct list_query query = query_of("", "", "", false);
     uint64_t digest = cursor_digest(9, &query);
@@ -359,9 +349,8 @@ START_TEST(a_cursor_holds_any_key)
         ck_assert(slice_equal(after, slice_of(bytes, size)));
     }
 }
-END_TEST
 
-START_TEST(a_malformed_cursor_is_refused)
+TEST(a_malformed_cursor_is_refused)
 {
     struct list_query query = query_of("", "", "", false);
     uint64_t digest = cursor_digest(9, &query);
@@ -385,11 +374,10 @@ START_TEST(a_malformed_cursor_is_refused)
     ck_assert(!cursor_decode(digest, slice_text("hello"), key, &after, &revision, &problem));
     ck_assert_ptr_nonnull(strstr(problem.message, "not a valid cursor"));
 }
-END_TEST
 
 /* ---- quoted bytes */
 
-START_TEST(input_quoted_in_errors_is_escaped_and_truncated)
+TEST(input_quoted_in_errors_is_escaped_and_truncated)
 {
     ck_assert_str_eq(problem_quote(slice_text("a b")).text, "\"a b\"");
     ck_assert_str_eq(problem_quote(slice_of("\0\xff\n", 3)).text, "\"\\x00\\xff\\x0a\"");
@@ -402,30 +390,4 @@ START_TEST(input_quoted_in_errors_is_escaped_and_truncated)
         ck_assert_uint_lt(length, sizeof quote.text);
         ck_assert(quote.text[length - 1] == '"');
     }
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("server_options");
-    TCase *tcase = tcase_create("options");
-    tcase_add_test(tcase, without_parameters_the_defaults_hold);
-    tcase_add_test(tcase, numbers_are_digits_and_fit_64_bits);
-    tcase_add_test(tcase, durations_have_a_unit);
-    tcase_add_test(tcase, invalid_values_are_named_in_the_error);
-    tcase_add_test(tcase, keys_and_bounds_have_at_most_8192_bytes);
-    tcase_add_test(tcase, a_flag_without_value_is_on);
-    tcase_add_test(tcase, parameters_unknown_to_the_route_are_refused);
-    tcase_add_test(tcase, a_bound_on_staleness_means_a_stale_read);
-    tcase_add_test(tcase, condition_headers_and_parameters_are_parsed);
-    tcase_add_test(tcase, a_cursor_is_valid_only_for_its_own_query);
-    tcase_add_test(tcase, a_cursor_holds_any_key);
-    tcase_add_test(tcase, a_malformed_cursor_is_refused);
-    tcase_add_test(tcase, input_quoted_in_errors_is_escaped_and_truncated);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

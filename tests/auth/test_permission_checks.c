@@ -1,6 +1,7 @@
 /* test_permission_checks.c - what permissions allow, how the missing one is named, and the commands about roles and tokens. */
 #include "src/storage/memory/memory_disk.h"
 #include "tests/statemachine/statemachine_fixture.h"
+#include "tests/support/test.h"
 
 #include <holdfast/command_auth.h>
 #include <holdfast/command_header.h>
@@ -32,7 +33,9 @@ static bool may_read(const struct auth_rights *rights, const char *lower, const 
     return auth_allows_range(rights, ACCESS_READ, slice_text(lower), slice_text(upper));
 }
 
-START_TEST(permissions_cover_keys_and_prefixes)
+TEST_SETTINGS(.timeout_s = 10);
+
+TEST(permissions_cover_keys_and_prefixes)
 {
     struct auth_rights rights = RIGHTS("r app/", "w =app/counter", "w tmp/");
     ck_assert(auth_allows_key(&rights, ACCESS_READ, slice_text("app/a")));
@@ -48,9 +51,8 @@ START_TEST(permissions_cover_keys_and_prefixes)
     ck_assert(!auth_allows_prefix(&rights, ACCESS_READ, slice_text("")));
     ck_assert(!auth_allows_areas(&rights, AREA_OPERATE));
 }
-END_TEST
 
-START_TEST(a_range_may_be_covered_by_several_permissions)
+TEST(a_range_may_be_covered_by_several_permissions)
 {
     struct auth_rights rights = RIGHTS("r a", "r c", "w b", "r =d");
     ck_assert(may_read(&rights, "a", "d"));
@@ -66,7 +68,6 @@ START_TEST(a_range_may_be_covered_by_several_permissions)
     rights = RIGHTS("r \xff");
     ck_assert(may_read(&rights, "\xff", "") && !may_read(&rights, "\xfe", ""));
 }
-END_TEST
 
 /* The keys of up to three of these bytes, in order.  Permissions name those of up to two. */
 static size_t list_keys(struct slice *keys, size_t n, struct slice prefix)
@@ -95,7 +96,7 @@ static bool any_permission_covers(const struct auth_role *role, enum auth_access
     return false;
 }
 
-START_TEST(the_rights_allow_what_any_permission_allows)
+TEST(the_rights_allow_what_any_permission_allows)
 {
     static struct auth_role role = { .n = 6 };
     static const enum auth_scope scopes[] = { GRANT_KEY, GRANT_PREFIX, GRANT_RANGE };
@@ -128,9 +129,8 @@ START_TEST(the_rights_allow_what_any_permission_allows)
     }
     ck_assert_uint_gt(allowed, 10000);
 }
-END_TEST
 
-START_TEST(the_root_role_may_do_everything)
+TEST(the_root_role_may_do_everything)
 {
     struct auth_rights rights;
     auth_rights_init(&rights, &(const struct auth_role *){ auth_root_role() }, 1);
@@ -139,9 +139,8 @@ START_TEST(the_root_role_may_do_everything)
     auth_rights_fini(&rights);
     ck_assert(!auth_allows_key(&rights, ACCESS_READ, slice_text("a")) && auth_allows_areas(&rights, 0));
 }
-END_TEST
 
-START_TEST(the_missing_permission_is_described)
+TEST(the_missing_permission_is_described)
 {
     char why[AUTH_WHY_MAX + 1], end[KEY_SIZE_MAX], longest[KEY_SIZE_MAX];
     auth_describe_key(ACCESS_WRITE, slice_text("a\"\n"), why);
@@ -159,9 +158,8 @@ START_TEST(the_missing_permission_is_described)
     ck_assert_uint_lt(strlen(why), AUTH_WHY_MAX);
     ck_assert_ptr_nonnull(strstr(why, "...\" to \"\\x02\""));
 }
-END_TEST
 
-START_TEST(role_and_token_names_are_validated)
+TEST(role_and_token_names_are_validated)
 {
     const char *const good[] = { "a", "billing", "web-1.example.org", "Jane Doe", "ops@example.org",
                                  " a ", "a\"b", "0123456789abcdef", "\xc3\xa4", "CN=*.a,O=b (c)" };
@@ -171,7 +169,6 @@ START_TEST(role_and_token_names_are_validated)
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++)
         ck_assert_msg(!auth_name_valid(slice_text(bad[i])), "%s", bad[i]);
 }
-END_TEST
 
 /* ---- commands */
 
@@ -204,7 +201,7 @@ static struct blob *sample(int which)
     }
 }
 
-START_TEST(auth_commands_round_trip_and_invalid_ones_are_refused)
+TEST(auth_commands_round_trip_and_invalid_ones_are_refused)
 {
     static const enum command_type types[] = { COMMAND_SET_ROLE, COMMAND_SET_TOKEN, COMMAND_DELETE_ROLE,
                                                COMMAND_DELETE_TOKEN, COMMAND_TIME, COMMAND_PROGRAM,
@@ -221,9 +218,8 @@ START_TEST(auth_commands_round_trip_and_invalid_ones_are_refused)
         blob_unref(blob);
     }
 }
-END_TEST
 
-START_TEST(an_identity_cannot_impersonate_another_or_a_member)
+TEST(an_identity_cannot_impersonate_another_or_a_member)
 {
     static struct kv_op ops[PROGRAM_OPS_MAX];
     struct command command;
@@ -236,16 +232,4 @@ START_TEST(an_identity_cannot_impersonate_another_or_a_member)
         blob_unref(as);
         blob_unref(inner[i]);
     }
-}
-END_TEST
-
-int main(void)
-{
-    const TTest *const tests[] = {
-        permissions_cover_keys_and_prefixes, a_range_may_be_covered_by_several_permissions,
-        the_rights_allow_what_any_permission_allows, the_root_role_may_do_everything,
-        the_missing_permission_is_described, role_and_token_names_are_validated, auth_commands_round_trip_and_invalid_ones_are_refused,
-        an_identity_cannot_impersonate_another_or_a_member,
-    };
-    return run_tests("permissions", tests, sizeof tests / sizeof tests[0], 10);
 }

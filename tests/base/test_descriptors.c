@@ -1,11 +1,12 @@
 /* test_descriptors.c - what a node does with the file descriptors that it may have. */
+#include "tests/support/test.h"
+
 #include <holdfast/descriptors.h>
 
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-START_TEST(clients_and_peers_get_a_share_of_any_file_descriptor_limit)
+TEST(clients_and_peers_get_a_share_of_any_file_descriptor_limit)
 {
     struct descriptors share;
     for (uint32_t n_peers = 0; n_peers < 16; n_peers++) {
@@ -22,9 +23,8 @@ START_TEST(clients_and_peers_get_a_share_of_any_file_descriptor_limit)
         }
     }
 }
-END_TEST
 
-START_TEST(three_nodes_fit_in_64_file_descriptors_and_use_more_if_available)
+TEST(three_nodes_fit_in_64_file_descriptors_and_use_more_if_available)
 {
     struct descriptors share;
     ck_assert(descriptors_share(64, 2, 0, 4096, &share));
@@ -34,9 +34,8 @@ START_TEST(three_nodes_fit_in_64_file_descriptors_and_use_more_if_available)
     ck_assert(descriptors_share(UINT64_MAX / 2, 2, 0, 1000000, &share));
     ck_assert_uint_eq(share.clients, 1000000);
 }
-END_TEST
 
-START_TEST(the_file_descriptor_table_is_preallocated)
+TEST(the_file_descriptor_table_is_preallocated)
 {
     char line[256];
     unsigned size = 0;
@@ -47,20 +46,4 @@ START_TEST(the_file_descriptor_table_is_preallocated)
         (void)sscanf(line, "FDSize: %u", &size);
     fclose(status);
     ck_assert_uint_ge(size, 501);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("descriptors");
-    TCase *tcase = tcase_create("share");
-    suite_add_tcase(suite, tcase);
-    tcase_add_test(tcase, clients_and_peers_get_a_share_of_any_file_descriptor_limit);
-    tcase_add_test(tcase, the_file_descriptor_table_is_preallocated);
-    tcase_add_test(tcase, three_nodes_fit_in_64_file_descriptors_and_use_more_if_available);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -1,7 +1,8 @@
 /* test_histogram.c - counts in growing buckets: what a quantile may be off by, sums, merging. */
+#include "tests/support/test.h"
+
 #include <holdfast/histogram.h>
 
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -28,16 +29,17 @@ static int compare(const void *a, const void *b)
     return x < y ? -1 : x > y;
 }
 
-START_TEST(an_empty_histogram_reports_zero)
+TEST_SETTINGS(.set_up = setup);
+
+TEST(an_empty_histogram_reports_zero)
 {
     ck_assert_uint_eq(histogram_quantile(&one, 500), 0);
     ck_assert_uint_eq(histogram_quantile(&one, 1000), 0);
     ck_assert_uint_eq(one.count, 0);
     ck_assert_uint_eq(one.max, 0);
 }
-END_TEST
 
-START_TEST(quantiles_have_a_relative_error_of_at_most_a_sixteenth)
+TEST(quantiles_have_a_relative_error_of_at_most_a_sixteenth)
 {
     enum { N = 20000 };
     static uint64_t values[N];
@@ -59,18 +61,16 @@ START_TEST(quantiles_have_a_relative_error_of_at_most_a_sixteenth)
     ck_assert_uint_eq(one.total, sum);
     ck_assert_uint_eq(one.max, values[N - 1]);
 }
-END_TEST
 
-START_TEST(a_huge_value_does_not_overflow)
+TEST(a_huge_value_does_not_overflow)
 {
     histogram_add(&one, UINT64_MAX);
     histogram_add(&one, 0);
     ck_assert_uint_eq(histogram_quantile(&one, 500), 0);
     ck_assert(histogram_quantile(&one, 1000) == UINT64_MAX);
 }
-END_TEST
 
-START_TEST(each_value_lies_in_its_bucket)
+TEST(each_value_lies_in_its_bucket)
 {
     for (unsigned bit = 0; bit < 36; bit++) {
         for (uint64_t step = 0; step <= 2; step++) {
@@ -84,9 +84,8 @@ START_TEST(each_value_lies_in_its_bucket)
         }
     }
 }
-END_TEST
 
-START_TEST(merging_equals_adding_the_values)
+TEST(merging_equals_adding_the_values)
 {
     uint64_t seed = 3;
     for (unsigned i = 0; i < 5000; i++) {
@@ -100,9 +99,8 @@ START_TEST(merging_equals_adding_the_values)
     histogram_merge(&one, &other); /* nothing changes nothing */
     ck_assert_mem_eq(&one, &both, sizeof one);
 }
-END_TEST
 
-START_TEST(values_are_counted_up_to_a_bound)
+TEST(values_are_counted_up_to_a_bound)
 {
     uint64_t seed = 4, most = 0;
     for (unsigned i = 0; i < 1000; i++) {
@@ -120,24 +118,4 @@ START_TEST(values_are_counted_up_to_a_bound)
     ck_assert_uint_eq(histogram_count_up_to(&one, one.max), 2000);
     ck_assert_uint_eq(histogram_count_up_to(&one, UINT64_MAX), 2000);
     ck_assert_uint_eq(histogram_count_up_to(&other, 0), 0);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("histogram");
-    TCase *tcase = tcase_create("histogram");
-    tcase_add_checked_fixture(tcase, setup, NULL);
-    tcase_add_test(tcase, an_empty_histogram_reports_zero);
-    tcase_add_test(tcase, quantiles_have_a_relative_error_of_at_most_a_sixteenth);
-    tcase_add_test(tcase, a_huge_value_does_not_overflow);
-    tcase_add_test(tcase, each_value_lies_in_its_bucket);
-    tcase_add_test(tcase, merging_equals_adding_the_values);
-    tcase_add_test(tcase, values_are_counted_up_to_a_bound);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

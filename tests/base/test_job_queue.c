@@ -1,5 +1,6 @@
 /* test_job_queue.c - the queue between threads. */
 #include "tests/statemachine/statemachine_fixture.h"
+#include "tests/support/test.h"
 
 #include <holdfast/job_queue.h>
 
@@ -17,7 +18,9 @@ static void *send_numbers(void *arg)
     return arg;
 }
 
-START_TEST(all_jobs_arrive_in_order_before_the_end)
+TEST_SETTINGS(.timeout_s = 120);
+
+TEST(all_jobs_arrive_in_order_before_the_end)
 {
     pthread_t sender;
     unsigned n = 0;
@@ -31,9 +34,8 @@ START_TEST(all_jobs_arrive_in_order_before_the_end)
     pthread_join(sender, NULL);
     job_queue_fini(&queue);
 }
-END_TEST
 
-START_TEST(records_count_until_they_are_released)
+TEST(records_count_until_they_are_released)
 {
     job_queue_init(&queue);
     ck_assert_uint_eq(job_queue_add_record(&queue, slice_text("ab"), 5), 2);
@@ -47,9 +49,8 @@ START_TEST(records_count_until_they_are_released)
     blob_unref(all);
     job_queue_fini(&queue);
 }
-END_TEST
 
-START_TEST(a_wake_up_is_returned_once_and_only_on_request)
+TEST(a_wake_up_is_returned_once_and_only_on_request)
 {
     job_queue_init(&queue);
     job_queue_raise(&queue, QUEUE_WOKEN);
@@ -57,13 +58,4 @@ START_TEST(a_wake_up_is_returned_once_and_only_on_request)
     ck_assert_uint_eq(job_queue_wait(&queue, QUEUE_WOKEN, QUEUE_FOREVER, NULL), QUEUE_WOKEN);
     ck_assert_uint_eq(job_queue_wait(&queue, QUEUE_WOKEN, 1, NULL), 0);
     job_queue_fini(&queue);
-}
-END_TEST
-
-int main(void)
-{
-    const TTest *const tests[] = { all_jobs_arrive_in_order_before_the_end,
-                                   records_count_until_they_are_released,
-                                   a_wake_up_is_returned_once_and_only_on_request };
-    return run_tests("job_queue", tests, sizeof tests / sizeof tests[0], 120);
 }

@@ -1,7 +1,7 @@
 /* test_log_json.c - each pair of a log line is a member of its own, whatever it contains. */
 #include "src/base/log_json.h"
+#include "tests/support/test.h"
 
-#include <check.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -24,7 +24,7 @@ __attribute__((format(printf, 1, 2))) static const char *pairs(const char *forma
     return line.data + sizeof head - 1;
 }
 
-START_TEST(numbers_are_json_numbers_and_ids_are_strings)
+TEST(numbers_are_json_numbers_and_ids_are_strings)
 {
     ck_assert_str_eq(pairs("%s", ""), "}");
     ck_assert_str_eq(pairs("term=%lu exit=%d", 18446744073709551615UL, -1),
@@ -32,9 +32,8 @@ START_TEST(numbers_are_json_numbers_and_ids_are_strings)
     ck_assert_str_eq(pairs("peer=%016lx done=%u%% name=%s", 0x1234567812345678UL, 42U, "7"),
                      ",\"peer\":\"1234567812345678\",\"done\":\"42%\",\"name\":\"7\"}");
 }
-END_TEST
 
-START_TEST(a_value_may_contain_spaces_quotes_and_other_pairs)
+TEST(a_value_may_contain_spaces_quotes_and_other_pairs)
 {
     ck_assert_str_eq(pairs("members=%s why=\"%s\" n=%d", "joined a,b", "\"x\" is=no \\", 3),
                      ",\"members\":\"joined a,b\",\"why\":\"\\\"x\\\" is=no \\\\\",\"n\":3}");
@@ -43,16 +42,14 @@ START_TEST(a_value_may_contain_spaces_quotes_and_other_pairs)
     ck_assert_str_eq(pairs("why=\"%s\" n=%d", "a\" n=b", 3), ",\"why\":\"a\\\" n=b\",\"n\":3}");
     ck_assert_str_eq(pairs("path=%.*s n=%d", 5, "a n=b c", 3), ",\"path\":\"a n=b\",\"n\":3}");
 }
-END_TEST
 
-START_TEST(non_text_bytes_are_escaped)
+TEST(non_text_bytes_are_escaped)
 {
     ck_assert_str_eq(pairs("path=%s", "\x1b[1m\n\xc3\xa4\xff\xe2\x82\xac\xed\xa0\x80"),
                      ",\"path\":\"\\u001b[1m\\n\xc3\xa4\\ufffd\xe2\x82\xac\\ufffd\\ufffd\\ufffd\"}");
 }
-END_TEST
 
-START_TEST(a_long_line_is_truncated_to_valid_json)
+TEST(a_long_line_is_truncated_to_valid_json)
 {
     char large[LOG_LINE_MAX + 10];
     for (size_t size = LOG_LINE_MAX - 200; size < LOG_LINE_MAX; size++) {
@@ -63,21 +60,4 @@ START_TEST(a_long_line_is_truncated_to_valid_json)
         ck_assert_msg(strcmp(members + end - 2, "\"}") == 0 || strcmp(members + end - 7, ":12345}") == 0,
                       "%s", members + end - 20);
     }
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("log_json");
-    TCase *tcase = tcase_create("lines");
-    tcase_add_test(tcase, numbers_are_json_numbers_and_ids_are_strings);
-    tcase_add_test(tcase, a_value_may_contain_spaces_quotes_and_other_pairs);
-    tcase_add_test(tcase, non_text_bytes_are_escaped);
-    tcase_add_test(tcase, a_long_line_is_truncated_to_valid_json);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -1,9 +1,10 @@
 /* test_log_recurring.c - a trouble that shows only as repeated warnings gets a line when they stop. */
+#include "tests/support/test.h"
+
 #include <holdfast/clock.h>
 #include <holdfast/log.h>
 #include <holdfast/overload.h>
 
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -25,7 +26,7 @@ static const char *logged_at(uint64_t now_ms)
     return text;
 }
 
-START_TEST(the_end_is_logged_once_for_each_series_of_warnings)
+TEST(the_end_is_logged_once_for_each_series_of_warnings)
 {
     for (int series = 0; series < 2; series++) {
         log_recurring(LOG_LEVEL_WARN, "refused a peer", "peer=%s", "a");
@@ -39,28 +40,12 @@ START_TEST(the_end_is_logged_once_for_each_series_of_warnings)
         ck_assert_str_eq(logged_at(quiet_ms), "");
     }
 }
-END_TEST
 
-START_TEST(each_trouble_has_its_own_line)
+TEST(each_trouble_has_its_own_line)
 {
     overload_record(OVERLOAD_RATE);
     log_recurring(LOG_LEVEL_ERROR, "lines were lost", "lines=%d", 1);
     const char *lines = logged_at(clock_monotonic_ms() + LOG_RECURRENCE_QUIET_MS);
     ck_assert_ptr_nonnull(strstr(lines, "trouble=\"a limit is turning clients away\""));
     ck_assert_ptr_nonnull(strstr(lines, "trouble=\"lines were lost\""));
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("log_recurring");
-    TCase *tcase = tcase_create("endings");
-    tcase_add_test(tcase, the_end_is_logged_once_for_each_series_of_warnings);
-    tcase_add_test(tcase, each_trouble_has_its_own_line);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -1,8 +1,9 @@
 /* test_memory_limit.c - the limit of a cgroup, in the layouts that hosts and containers have. */
+#include "tests/support/test.h"
+
 #include <holdfast/cgroup.h>
 #include <holdfast/memory_limit.h>
 
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -53,7 +54,7 @@ static const struct {
     { "no cgroups", "true", UINT64_MAX },
 };
 
-START_TEST(the_limit_of_the_cgroup_is_found)
+LOOP_TEST(the_limit_of_the_cgroup_is_found, 0, sizeof layouts / sizeof layouts[0])
 {
     char folder[] = "/tmp/holdfast-cgroup-XXXXXX", command[1024];
     ck_assert_ptr_nonnull(mkdtemp(folder));
@@ -69,29 +70,12 @@ START_TEST(the_limit_of_the_cgroup_is_found)
     ck_assert_msg(found == layouts[_i].expected, "%s: %llu", layouts[_i].name,
                   (unsigned long long)found);
 }
-END_TEST
 
-START_TEST(budgets_shrink_only_below_ample_memory)
+TEST(budgets_shrink_only_below_ample_memory)
 {
     ck_assert_uint_eq(memory_budget(128 * MIB), 128 * MIB);
     memory_set_limit((uint64_t)64 * MEMORY_AMPLE);
     ck_assert_uint_eq(memory_budget(128 * MIB), 128 * MIB);
     memory_set_limit(128 * MIB);
     ck_assert_uint_eq(memory_budget(128 * MIB), 16 * MIB);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("memory_limit");
-    TCase *tcase = tcase_create("limits");
-    suite_add_tcase(suite, tcase);
-    tcase_add_loop_test(tcase, the_limit_of_the_cgroup_is_found, 0,
-                        sizeof layouts / sizeof layouts[0]);
-    tcase_add_test(tcase, budgets_shrink_only_below_ample_memory);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -1,7 +1,7 @@
 /* test_progress.c - the estimate of the remaining time, and its text. */
-#include <holdfast/progress.h>
+#include "tests/support/test.h"
 
-#include <check.h>
+#include <holdfast/progress.h>
 
 static const struct {
     struct task_progress progress;
@@ -19,24 +19,9 @@ static const struct {
     { { "key", 1, 1000000000000, 1, 1000000000 }, "x: 1 key of 1000000000000 keys (0 %)" },
 };
 
-START_TEST(the_remaining_time_follows_the_measured_rate)
+LOOP_TEST(the_remaining_time_follows_the_measured_rate, 0, sizeof cases / sizeof cases[0])
 {
     char text[PROGRESS_TEXT_MAX];
     progress_text("x", &cases[_i].progress, text);
     ck_assert_str_eq(text, cases[_i].text);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("progress");
-    TCase *tcase = tcase_create("progress");
-    tcase_add_loop_test(tcase, the_remaining_time_follows_the_measured_rate, 0,
-                        sizeof cases / sizeof cases[0]);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed != 0;
 }

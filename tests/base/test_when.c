@@ -3,6 +3,7 @@
 #include <holdfast/values.h>
 
 #include "tests/statemachine/statemachine_fixture.h"
+#include "tests/support/test.h"
 
 static void expect_when(const char *text, enum when_kind kind, uint64_t value)
 {
@@ -12,7 +13,9 @@ static void expect_when(const char *text, enum when_kind kind, uint64_t value)
         ck_abort_msg("\"%s\" should be of kind %d, %llu", text, kind, (unsigned long long)value);
 }
 
-START_TEST(each_form_is_read)
+TEST_SETTINGS(.timeout_s = 120);
+
+TEST(each_form_is_read)
 {
     const uint64_t christmas = 1798191000000; /* date -d 2026-12-25T09:30:00Z +%s */
     expect_when("now", WHEN_NOW, 0);
@@ -34,9 +37,8 @@ START_TEST(each_form_is_read)
     expect_when("1970-01-01T00:00:00+01:00", WHEN_TIME, 0);
     expect_when("9999-12-31T23:59:59.999Z", WHEN_TIME, 253402300799999);
 }
-END_TEST
 
-START_TEST(a_printed_time_is_read_back)
+TEST(a_printed_time_is_read_back)
 {
     char text[TEXT_TIME_MAX];
     for (uint64_t day = 0; day < 500 * 366; day++) {
@@ -45,9 +47,8 @@ START_TEST(a_printed_time_is_read_back)
         expect_when(text, WHEN_TIME, ms);
     }
 }
-END_TEST
 
-START_TEST(anything_else_is_refused_with_examples)
+TEST(anything_else_is_refused_with_examples)
 {
     static const char *const texts[] = {
         "", "0", "00", "-1", "9223372036854775808", "18446744073709551616", "1h30", "15 m", "m",
@@ -64,12 +65,4 @@ START_TEST(anything_else_is_refused_with_examples)
         ck_assert_ptr_nonnull(strstr(why, "an age (15m"));
     }
     ck_assert(!when_parse(slice_of("now\0", 4), &when, why));
-}
-END_TEST
-
-int main(void)
-{
-    const TTest *const tests[] = { each_form_is_read, a_printed_time_is_read_back,
-                                   anything_else_is_refused_with_examples };
-    return run_tests("when", tests, sizeof tests / sizeof tests[0], 120);
 }

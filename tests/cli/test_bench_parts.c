@@ -3,11 +3,11 @@
 #include "src/cli/bench/bench.h"
 #include "src/cli/bench/bench_load.h"
 #include "src/cli/bench/bench_report.h"
+#include "tests/support/test.h"
 #include <holdfast/text.h>
 
 #include <holdfast/limits.h>
 
-#include <check.h>
 #include <stdlib.h>
 
 enum { REQUESTS = 5000 };
@@ -34,9 +34,11 @@ static uint64_t key_number(uint64_t request, uint64_t i)
     return bench_key_number(&bench.plan, request, i);
 }
 
+TEST_SETTINGS(.set_up = setup);
+
 /* ---- what the requests are */
 
-START_TEST(a_seed_makes_a_workload_reproducible)
+TEST(a_seed_makes_a_workload_reproducible)
 {
     unsigned same = 0, reads = 0;
     bench.plan.kind = BENCH_MIXED;
@@ -54,9 +56,8 @@ START_TEST(a_seed_makes_a_workload_reproducible)
     ck_assert_msg(same < 10, "%u keys are the same with another seed", same);
     ck_assert_msg(reads > REQUESTS * 88 / 100 && reads < REQUESTS * 92 / 100, "%u reads", reads);
 }
-END_TEST
 
-START_TEST(a_mixed_workload_supports_0_to_100_percent_reads)
+TEST(a_mixed_workload_supports_0_to_100_percent_reads)
 {
     bench.plan.kind = BENCH_MIXED;
     for (uint64_t k = 0; k < 1000; k++) {
@@ -66,9 +67,8 @@ START_TEST(a_mixed_workload_supports_0_to_100_percent_reads)
         ck_assert(bench_is_read(&bench.plan, k));
     }
 }
-END_TEST
 
-START_TEST(requests_cover_all_keys)
+TEST(requests_cover_all_keys)
 {
     unsigned char seen[100] = { 0 };
     bench.plan.keys = sizeof seen;
@@ -78,7 +78,6 @@ START_TEST(requests_cover_all_keys)
     bench.plan.keys = 1;
     ck_assert_uint_eq(key_number(4711, 0), 0);
 }
-END_TEST
 
 /* The text, which the caller frees. */
 static char *cleanup_hint(const char *prefix, size_t size, bool force)
@@ -93,7 +92,7 @@ static char *cleanup_hint(const char *prefix, size_t size, bool force)
     return text;
 }
 
-START_TEST(the_cleanup_command_is_safe_to_paste)
+TEST(the_cleanup_command_is_safe_to_paste)
 {
     char *text = cleanup_hint("bench/", 6, false);
     ck_assert_str_eq(text, "keys may be left under \"bench/\"; to delete them: "
@@ -109,9 +108,8 @@ START_TEST(the_cleanup_command_is_safe_to_paste)
     ck_assert_ptr_nonnull(strstr(text, "%01%01%01\n"));
     free(text);
 }
-END_TEST
 
-START_TEST(a_batch_fits_into_a_request)
+TEST(a_batch_fits_into_a_request)
 {
     char prefix[HOLDFAST_KEY_MAX - BENCH_KEY_DIGITS];
     memset(prefix, '\n', sizeof prefix); /* as JSON it needs escapes */
@@ -122,11 +120,10 @@ START_TEST(a_batch_fits_into_a_request)
     bench.prefix = holdfast_bytes(prefix, sizeof prefix);
     ck_assert_uint_eq(bench_batch_max(&bench), 1);
 }
-END_TEST
 
 /* ---- when they are due */
 
-START_TEST(requests_are_scheduled_at_even_intervals)
+TEST(requests_are_scheduled_at_even_intervals)
 {
     static const uint64_t thirds[] = { 0, 333333, 666666, 1000000, 1333333 };
     bench.plan.rate = 3;
@@ -135,9 +132,8 @@ START_TEST(requests_are_scheduled_at_even_intervals)
     bench.plan.rate = 1000000; /* for a week */
     ck_assert_uint_eq(bench_due_us(&bench.plan, 604800000007u), 604800000007u);
 }
-END_TEST
 
-START_TEST(the_count_of_scheduled_requests_matches_their_start_times)
+TEST(the_count_of_scheduled_requests_matches_their_start_times)
 {
     static const uint64_t rates[] = { 1, 3, 7, 1000, 4096, 999999, 1000000 };
     for (size_t r = 0; r < sizeof rates / sizeof rates[0]; r++) {
@@ -152,7 +148,6 @@ START_TEST(the_count_of_scheduled_requests_matches_their_start_times)
     bench.plan.requests = 5;
     ck_assert_uint_eq(bench_due_before(&bench.plan, 1000000000), 5);
 }
-END_TEST
 
 /* ---- how it is shown */
 
@@ -170,7 +165,7 @@ static size_t check_buckets(void)
     return n;
 }
 
-START_TEST(histogram_buckets_span_the_minimum_to_the_maximum)
+TEST(histogram_buckets_span_the_minimum_to_the_maximum)
 {
     ck_assert_uint_eq(check_buckets(), 0);
     histogram_add(&latency, 1234);
@@ -184,9 +179,8 @@ START_TEST(histogram_buckets_span_the_minimum_to_the_maximum)
     ck_assert_uint_eq(buckets[3].up_to_us, 5000);
     ck_assert_uint_eq(buckets[3].requests, 9);
 }
-END_TEST
 
-START_TEST(excess_histogram_buckets_are_merged_into_the_first)
+TEST(excess_histogram_buckets_are_merged_into_the_first)
 {
     histogram_add(&latency, 130);
     histogram_add(&latency, 1300000);
@@ -199,9 +193,8 @@ START_TEST(excess_histogram_buckets_are_merged_into_the_first)
     ck_assert_uint_eq(check_buckets(), BENCH_BUCKETS_MAX);
     ck_assert(buckets[0].requests > 0 && buckets[BENCH_BUCKETS_MAX - 1].requests > 0);
 }
-END_TEST
 
-START_TEST(durations_have_three_significant_digits)
+TEST(durations_have_three_significant_digits)
 {
     static const struct {
         uint64_t us;
@@ -214,28 +207,4 @@ START_TEST(durations_have_three_significant_digits)
         text_duration(spans[i].us, text);
         ck_assert_str_eq(text, spans[i].text);
     }
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("client bench");
-    TCase *tcase = tcase_create("client bench");
-    tcase_add_checked_fixture(tcase, setup, NULL);
-    tcase_add_test(tcase, a_seed_makes_a_workload_reproducible);
-    tcase_add_test(tcase, a_mixed_workload_supports_0_to_100_percent_reads);
-    tcase_add_test(tcase, requests_cover_all_keys);
-    tcase_add_test(tcase, the_cleanup_command_is_safe_to_paste);
-    tcase_add_test(tcase, a_batch_fits_into_a_request);
-    tcase_add_test(tcase, requests_are_scheduled_at_even_intervals);
-    tcase_add_test(tcase, the_count_of_scheduled_requests_matches_their_start_times);
-    tcase_add_test(tcase, histogram_buckets_span_the_minimum_to_the_maximum);
-    tcase_add_test(tcase, excess_histogram_buckets_are_merged_into_the_first);
-    tcase_add_test(tcase, durations_have_three_significant_digits);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

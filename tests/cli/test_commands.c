@@ -1,7 +1,7 @@
 /* test_commands.c - the client's subcommands: their output and their exit status. */
 #include "tests/client/fake_http.h"
+#include "tests/support/test.h"
 
-#include <check.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -97,25 +97,25 @@ static void expect_sentence(void)
     ck_assert_ptr_eq(strchr(err, '\n'), err + strlen(err) - 1);
 }
 
-START_TEST(get_prints_the_value_and_a_newline)
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 30);
+
+TEST(get_prints_the_value_and_a_newline)
 {
     fake_respond(fake, 200, NULL, "{\"key\":\"k\",\"value\":\"world\",\"revision\":58}");
     ck_assert_int_eq(run("get", "k"), 0);
     ck_assert_str_eq(out, "world\n");
     ck_assert_str_eq(err, "");
 }
-END_TEST
 
-START_TEST(get_raw_prints_the_bytes_alone)
+TEST(get_raw_prints_the_bytes_alone)
 {
     fake_respond(fake, 200, NULL, "{\"key\":\"k\",\"value_b64\":\"/wAKDQ==\",\"revision\":58}");
     ck_assert_int_eq(run("get", "-raw", "k"), 0); /* one dash does as well */
     ck_assert_uint_eq(out_size, 4);
     ck_assert_mem_eq(out, "\xff\0\n\r", 4);
 }
-END_TEST
 
-START_TEST(get_takes_percent_encoded_keys)
+TEST(get_takes_percent_encoded_keys)
 {
     fake_respond(fake, 200, NULL, "{\"key_b64\":\"AA==\",\"value\":\"x\",\"revision\":58}");
     ck_assert_int_eq(run("get", "--percent", "%00a%20%25"), 0);
@@ -124,9 +124,8 @@ START_TEST(get_takes_percent_encoded_keys)
     expect_sentence();
     ck_assert_uint_eq(fake_count(fake), 1);
 }
-END_TEST
 
-START_TEST(get_json_prints_the_response_unchanged)
+TEST(get_json_prints_the_response_unchanged)
 {
     static const char response[] = "{\"key\":\"k\",\"value\":\"world\",\"revision\":58,\"more\":[1]}";
     fake_respond(fake, 200, NULL, response);
@@ -134,9 +133,8 @@ START_TEST(get_json_prints_the_response_unchanged)
     ck_assert_mem_eq(out, response, strlen(response));
     ck_assert_str_eq(out + strlen(response), "\n");
 }
-END_TEST
 
-START_TEST(put_takes_its_value_from_standard_input)
+TEST(put_takes_its_value_from_standard_input)
 {
     fake_respond(fake, 200, NULL, PUT_DONE);
     ck_assert_int_eq(run_with("a\0b\n", 4, "put", "k", "-", "--if-revision=0", NULL), 0);
@@ -146,18 +144,16 @@ START_TEST(put_takes_its_value_from_standard_input)
     ck_assert_mem_eq(request.body, "a\0b\n", 4);
     expect_target(0, "/kv/k?raw&if_revision=0&");
 }
-END_TEST
 
-START_TEST(put_takes_arguments_after_two_dashes_literally)
+TEST(put_takes_arguments_after_two_dashes_literally)
 {
     fake_respond(fake, 200, NULL, PUT_DONE);
     ck_assert_int_eq(run("put", "--", "-k", "--v"), 0);
     ck_assert_str_eq(fake_request(fake, 0).body, "--v");
     expect_target(0, "/kv/-k?raw&");
 }
-END_TEST
 
-START_TEST(put_refuses_a_value_that_is_too_large)
+TEST(put_refuses_a_value_that_is_too_large)
 {
     char *large = calloc(1, 10 * 1024 * 1024 + 1);
     ck_assert_int_eq(run_with(large, 10 * 1024 * 1024 + 1, "put", "k", "-", NULL), 2);
@@ -165,9 +161,8 @@ START_TEST(put_refuses_a_value_that_is_too_large)
     ck_assert_ptr_nonnull(strstr(err, "10485760"));
     free(large);
 }
-END_TEST
 
-START_TEST(list_follows_the_cursor_and_escapes_what_is_not_text)
+TEST(list_follows_the_cursor_and_escapes_what_is_not_text)
 {
     fake_respond(fake, 200, NULL,
                 "{\"kvs\":[{\"key\":\"a\",\"value\":\"1\\n2\",\"revision\":4}],\"count\":1,"
@@ -181,9 +176,8 @@ START_TEST(list_follows_the_cursor_and_escapes_what_is_not_text)
     expect_target(0, "/kv?prefix=app/&");
     expect_target(1, "/kv?prefix=app/&cursor=c1&");
 }
-END_TEST
 
-START_TEST(list_stops_at_its_limit)
+TEST(list_stops_at_its_limit)
 {
     fake_respond(fake, 200, NULL,
                 "{\"kvs\":[{\"key\":\"a b\"},{\"key\":\"b\"}],\"count\":2,\"more\":true,"
@@ -193,9 +187,8 @@ START_TEST(list_stops_at_its_limit)
     expect_target(0, "/kv?limit=2&keys_only=1&order=desc&");
     ck_assert_uint_eq(fake_count(fake), 1);
 }
-END_TEST
 
-START_TEST(list_prints_one_document_for_all_pages)
+TEST(list_prints_one_document_for_all_pages)
 {
     fake_respond(fake, 200, NULL,
                 "{\"kvs\":[{\"key\":\"a\",\"value\":\"\\\"]\\\\\"}],\"count\":1,\"more\":true,"
@@ -206,9 +199,8 @@ START_TEST(list_prints_one_document_for_all_pages)
     ck_assert_str_eq(out, "{\"kvs\":[{\"key\":\"a\",\"value\":\"\\\"]\\\\\"},{\"key\":\"b\","
                           "\"value\":\"2\"}],\"count\":2,\"more\":false,\"revision\":61}\n");
 }
-END_TEST
 
-START_TEST(an_interrupted_list_is_marked_in_its_json)
+TEST(an_interrupted_list_is_marked_in_its_json)
 {
     fake_respond(fake, 200, NULL,
                 "{\"kvs\":[{\"key\":\"a\"}],\"count\":1,\"more\":true,\"cursor\":\"c1\",\"revision\":61}");
@@ -218,17 +210,15 @@ START_TEST(an_interrupted_list_is_marked_in_its_json)
                           "\"revision\":61}\n");
     expect_sentence();
 }
-END_TEST
 
-START_TEST(list_can_count_keys)
+TEST(list_can_count_keys)
 {
     fake_respond(fake, 200, NULL, "{\"kvs\":[],\"count\":12345,\"more\":false,\"revision\":61}");
     ck_assert_int_eq(run("list", "--count", "--prefix=a"), 0);
     ck_assert_str_eq(out, "12345\n");
 }
-END_TEST
 
-START_TEST(delete_by_prefix_must_be_explicit)
+TEST(delete_by_prefix_must_be_explicit)
 {
     fake_respond(fake, 200, NULL, "{\"deleted\":12,\"revision\":62}");
     ck_assert_int_eq(run("delete", "--prefix=app/"), 0);
@@ -239,7 +229,6 @@ START_TEST(delete_by_prefix_must_be_explicit)
     ck_assert_uint_eq(fake_count(fake), 1);
     expect_target(0, "/kv?prefix=app/&");
 }
-END_TEST
 
 #define BATCH_DONE                                                                                 \
     "{\"revision\":63,\"results\":[{\"type\":\"set\",\"key\":\"a b\",\"ok\":true,\"revision\":63," \
@@ -250,7 +239,7 @@ END_TEST
     "{\"operations\":[{\"type\":\"set\",\"key\":\"a b\",\"value\":\"1\"},"                         \
     "{\"type\":\"get\",\"key\":\"a b\"},{\"type\":\"delete\",\"key\":\"c\"}]}"
 
-START_TEST(batch_is_read_from_arguments_lines_or_json)
+TEST(batch_is_read_from_arguments_lines_or_json)
 {
     for (int i = 0; i < 3; i++)
         fake_respond(fake, 200, NULL, BATCH_DONE);
@@ -262,9 +251,8 @@ START_TEST(batch_is_read_from_arguments_lines_or_json)
     for (unsigned i = 0; i < 3; i++)
         ck_assert_str_eq(fake_request(fake, i).body, BATCH_ASKED);
 }
-END_TEST
 
-START_TEST(batch_deletes_by_prefix_in_either_syntax)
+TEST(batch_deletes_by_prefix_in_either_syntax)
 {
     static const char asked[] =
         "{\"operations\":[{\"type\":\"delete_prefix\",\"prefix\":\"app/\"}]}";
@@ -277,9 +265,8 @@ START_TEST(batch_deletes_by_prefix_in_either_syntax)
     for (unsigned i = 0; i < 2; i++)
         ck_assert_str_eq(fake_request(fake, i).body, asked);
 }
-END_TEST
 
-START_TEST(batch_refuses_invalid_input)
+TEST(batch_refuses_invalid_input)
 {
     ck_assert_int_eq(run("batch", "set", "a"), 2);
     ck_assert_int_eq(run("batch", "move", "a", "b"), 2);
@@ -290,9 +277,8 @@ START_TEST(batch_refuses_invalid_input)
     expect_sentence();
     ck_assert_uint_eq(fake_count(fake), 0);
 }
-END_TEST
 
-START_TEST(batch_supports_increments_and_lists)
+TEST(batch_supports_increments_and_lists)
 {
     fake_respond(fake, 200, NULL,
                 "{\"revision\":9,\"results\":[{\"type\":\"add\",\"key\":\"n\",\"ok\":true,\"value\":\"-4\",\"revision\":9},"
@@ -305,7 +291,6 @@ START_TEST(batch_supports_increments_and_lists)
                      "{\"operations\":[{\"type\":\"add\",\"key\":\"n\",\"by\":\"-5\"},{\"type\":\"list\",\"prefix\":\"a\"},"
                      "{\"type\":\"list\",\"prefix\":\"\"}]}");
 }
-END_TEST
 
 #define TXN_ASKED                                                                                                      \
     "{\"if\":[{\"exists\":false,\"key\":\"lock\"},{\"revision\":{\"lte\":60},\"prefix\":\"app/\"},"                        \
@@ -313,7 +298,7 @@ END_TEST
     "\"then\":[{\"type\":\"set\",\"key\":\"lock\",\"value\":\"me\"}],\"else\":[{\"type\":\"get\",\"key\":\"lock\"},"             \
     "{\"type\":\"get\",\"key\":\"b\"}]}"
 
-START_TEST(txn_is_read_from_arguments_lines_or_json)
+TEST(txn_is_read_from_arguments_lines_or_json)
 {
     for (int i = 0; i < 3; i++)
         fake_respond(fake, 200, NULL, "{\"succeeded\":true,\"revision\":64,\"results\":[{\"type\":\"set\",\"key\":\"lock\","
@@ -333,9 +318,8 @@ START_TEST(txn_is_read_from_arguments_lines_or_json)
     ck_assert_int_eq(run("txn", "if", "lock", "absent"), 1);
     ck_assert_str_eq(out, "a comparison does not hold\nrevision 64\n");
 }
-END_TEST
 
-START_TEST(txn_refuses_invalid_input)
+TEST(txn_refuses_invalid_input)
 {
     ck_assert_int_eq(run("txn", "set", "a", "1"), 2);
     ck_assert_int_eq(run("txn", "if", "a"), 2);
@@ -348,9 +332,8 @@ START_TEST(txn_refuses_invalid_input)
     expect_sentence();
     ck_assert_uint_eq(fake_count(fake), 0);
 }
-END_TEST
 
-START_TEST(status_is_a_table_of_all_nodes)
+TEST(status_is_a_table_of_all_nodes)
 {
     char list[256], dead[64];
     int fd = refusing_port(dead);
@@ -370,9 +353,8 @@ START_TEST(status_is_a_table_of_all_nodes)
     ck_assert_int_eq(run("status", "--endpoints", dead, "--timeout=300ms"), 3);
     close(fd);
 }
-END_TEST
 
-START_TEST(status_lists_the_members_and_no_former_ones)
+TEST(status_lists_the_members_and_no_former_ones)
 {
     char endpoints[256], former[64];
     int fd = refusing_port(former);
@@ -391,9 +373,8 @@ START_TEST(status_lists_the_members_and_no_former_ones)
                           "\"state\":\"unreachable\"}]}\n");
     close(fd);
 }
-END_TEST
 
-START_TEST(info_is_a_table_of_members)
+TEST(info_is_a_table_of_members)
 {
     fake_set_info(fake,
                   "{\"cluster_id\":\"c1\",\"leader_name\":\"node1\",\"term\":7,\"members\":["
@@ -403,7 +384,6 @@ START_TEST(info_is_a_table_of_members)
     ck_assert_ptr_nonnull(strstr(out, "cluster    c1\n"));
     ck_assert_ptr_nonnull(strstr(out, "node1  a1  leader  h:2   h:1   42     0    -       -\n"));
 }
-END_TEST
 
 /* ---- exit statuses */
 
@@ -423,7 +403,7 @@ static const struct {
     { 200, "garbage", 4 },
 };
 
-START_TEST(exit_statuses_reflect_the_outcome)
+LOOP_TEST(exit_statuses_reflect_the_outcome, 0, COUNT(ends))
 {
     fake_add(fake, (struct fake_step) {
                        .status = ends[_i].http, .body = ends[_i].body, .forever = true });
@@ -431,9 +411,8 @@ START_TEST(exit_statuses_reflect_the_outcome)
     expect_sentence();
     ck_assert_ptr_nonnull(strstr(out, "{\"error\":{\"code\":"));
 }
-END_TEST
 
-START_TEST(a_member_change_with_unknown_outcome_suggests_listing_members)
+TEST(a_member_change_with_unknown_outcome_suggests_listing_members)
 {
     fake_respond(fake, 504, NULL, ERROR("timeout", "false", "unknown"));
     ck_assert_int_eq(run("member", "remove", "node3"), 4);
@@ -441,18 +420,16 @@ START_TEST(a_member_change_with_unknown_outcome_suggests_listing_members)
     ck_assert_ptr_nonnull(strstr(err, "holdfast member list"));
     ck_assert_ptr_null(strstr(err, "key"));
 }
-END_TEST
 
-START_TEST(a_write_to_an_unresponsive_node_suggests_other_nodes)
+TEST(a_write_to_an_unresponsive_node_suggests_other_nodes)
 {
     fake_add(fake, (struct fake_step) { .kind = FAKE_SILENT });
     ck_assert_int_eq(run("put", "k", "v", "--timeout=200ms"), 4);
     expect_sentence();
     ck_assert_ptr_nonnull(strstr(err, "--endpoints"));
 }
-END_TEST
 
-START_TEST(an_unreachable_cluster_exits_with_status_3)
+TEST(an_unreachable_cluster_exits_with_status_3)
 {
     char dead[64];
     int fd = refusing_port(dead);
@@ -461,7 +438,6 @@ START_TEST(an_unreachable_cluster_exits_with_status_3)
     ck_assert_ptr_nonnull(strstr(err, "HOLDFAST_ENDPOINTS"));
     close(fd);
 }
-END_TEST
 
 static const char *const wrong[][6] = {
     { "get", NULL },
@@ -491,7 +467,7 @@ static const char *const wrong[][6] = {
     { "bench", "--prefix=", NULL },
 };
 
-START_TEST(a_usage_error_exits_with_status_2_and_one_line)
+LOOP_TEST(a_usage_error_exits_with_status_2_and_one_line, 0, COUNT(wrong))
 {
     const char *const *w = wrong[_i];
     ck_assert_int_eq(
@@ -500,18 +476,16 @@ START_TEST(a_usage_error_exits_with_status_2_and_one_line)
     ck_assert_str_eq(out, "");
     ck_assert_uint_eq(fake_count(fake), 0);
 }
-END_TEST
 
-START_TEST(a_misspelled_flag_is_named)
+TEST(a_misspelled_flag_is_named)
 {
     run("get", "k", "--tiemout=5s");
     ck_assert_ptr_nonnull(strstr(err, "did you mean --timeout?"));
     run("get", "k", "--timeout");
     ck_assert_ptr_nonnull(strstr(err, "--timeout needs a value"));
 }
-END_TEST
 
-START_TEST(every_command_has_help)
+TEST(every_command_has_help)
 {
     static const char *const names[] = { "get",   "put",    "delete", "list",
                                          "batch", "txn",    "status", "info",
@@ -523,11 +497,10 @@ START_TEST(every_command_has_help)
         ck_assert_str_eq(err, "");
     }
 }
-END_TEST
 
 /* ---- the shell as a script */
 
-START_TEST(a_script_runs_line_by_line)
+TEST(a_script_runs_line_by_line)
 {
     fake_respond(fake, 200, NULL, PUT_DONE);
     fake_respond(fake, 404, NULL, ERROR("key_not_found", "false", "not_applied"));
@@ -547,9 +520,8 @@ START_TEST(a_script_runs_line_by_line)
     ck_assert_str_eq(fake_request(fake, 2).body, BATCH_ASKED);
     ck_assert_uint_eq(fake_count(fake), 4);
 }
-END_TEST
 
-START_TEST(a_script_continues_after_a_bad_line_and_fails)
+TEST(a_script_continues_after_a_bad_line_and_fails)
 {
     fake_respond(fake, 200, NULL, PUT_DONE);
     ck_assert_int_eq(
@@ -558,22 +530,20 @@ START_TEST(a_script_continues_after_a_bad_line_and_fails)
     ck_assert_str_eq(out, "created, revision 58\n");
     ck_assert_uint_eq(fake_count(fake), 1);
 }
-END_TEST
 
-START_TEST(the_shell_has_a_help_command)
+TEST(the_shell_has_a_help_command)
 {
     ck_assert_int_eq(run_text("help\nhelp put\n", "shell"), 0);
     ck_assert_ptr_nonnull(strstr(out, "  health "));
     ck_assert_ptr_nonnull(strstr(out, "put [FLAGS] KEY VALUE|-"));
     ck_assert_ptr_null(strstr(out, "--endpoints"));
 }
-END_TEST
 
 #define COUNT(array) (int)(sizeof(array) / sizeof((array)[0]))
 
 /* ---- roles and tokens */
 
-START_TEST(a_role_is_printed_in_the_syntax_that_sets_it)
+TEST(a_role_is_printed_in_the_syntax_that_sets_it)
 {
     static const char role[] = "{\"role\":\"app\",\"permissions\":["
                                "{\"prefix\":\"app/\",\"access\":\"read\"},"
@@ -591,9 +561,8 @@ START_TEST(a_role_is_printed_in_the_syntax_that_sets_it)
     ck_assert_ptr_nonnull(
         strstr(out, "app read:app/ write=a:b=c read: admin:members,backup\n"));
 }
-END_TEST
 
-START_TEST(token_creation_prints_only_the_secret)
+TEST(token_creation_prints_only_the_secret)
 {
     fake_respond(fake, 201, NULL,
                 "{\"id\":\"9f2c000000000000\",\"name\":\"billing\",\"roles\":[\"app\",\"b\"],"
@@ -604,9 +573,8 @@ START_TEST(token_creation_prints_only_the_secret)
     ck_assert_str_eq(out, "hf_secret\n");
     ck_assert_ptr_nonnull(strstr(err, "2027-01-21"));
 }
-END_TEST
 
-START_TEST(auth_errors_suggest_a_command)
+TEST(auth_errors_suggest_a_command)
 {
     fake_respond(fake, 401, NULL, ERROR("unauthenticated", "false", "not_applied"));
     fake_respond(fake, 403, NULL, ERROR("forbidden", "false", "not_applied"));
@@ -615,9 +583,8 @@ START_TEST(auth_errors_suggest_a_command)
     ck_assert_int_eq(run("put", "k", "v"), 2);
     ck_assert_ptr_nonnull(strstr(err, "holdfast whoami"));
 }
-END_TEST
 
-START_TEST(whoami_prints_the_permissions)
+TEST(whoami_prints_the_permissions)
 {
     fake_respond(fake, 200, NULL,
                 "{\"identity\":\"billing\",\"kind\":\"token\",\"roles\":[\"app\"],"
@@ -627,55 +594,4 @@ START_TEST(whoami_prints_the_permissions)
     ck_assert_str_eq(out, "billing (token)\n  roles   app\n  may     read:app/\n");
     ck_assert_int_eq(run("whoami"), 0);
     ck_assert_ptr_nonnull(strstr(out, "without --auth"));
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("client commands");
-    TCase *all = tcase_create("all");
-    tcase_add_checked_fixture(all, setup, teardown);
-    tcase_set_timeout(all, 30);
-    suite_add_tcase(suite, all);
-    tcase_add_test(all, get_prints_the_value_and_a_newline);
-    tcase_add_test(all, get_raw_prints_the_bytes_alone);
-    tcase_add_test(all, get_takes_percent_encoded_keys);
-    tcase_add_test(all, get_json_prints_the_response_unchanged);
-    tcase_add_test(all, put_takes_its_value_from_standard_input);
-    tcase_add_test(all, put_takes_arguments_after_two_dashes_literally);
-    tcase_add_test(all, put_refuses_a_value_that_is_too_large);
-    tcase_add_test(all, list_follows_the_cursor_and_escapes_what_is_not_text);
-    tcase_add_test(all, list_stops_at_its_limit);
-    tcase_add_test(all, list_prints_one_document_for_all_pages);
-    tcase_add_test(all, an_interrupted_list_is_marked_in_its_json);
-    tcase_add_test(all, list_can_count_keys);
-    tcase_add_test(all, delete_by_prefix_must_be_explicit);
-    tcase_add_test(all, batch_is_read_from_arguments_lines_or_json);
-    tcase_add_test(all, batch_deletes_by_prefix_in_either_syntax);
-    tcase_add_test(all, batch_refuses_invalid_input);
-    tcase_add_test(all, batch_supports_increments_and_lists);
-    tcase_add_test(all, txn_is_read_from_arguments_lines_or_json);
-    tcase_add_test(all, txn_refuses_invalid_input);
-    tcase_add_test(all, status_is_a_table_of_all_nodes);
-    tcase_add_test(all, status_lists_the_members_and_no_former_ones);
-    tcase_add_test(all, info_is_a_table_of_members);
-    tcase_add_loop_test(all, exit_statuses_reflect_the_outcome, 0, COUNT(ends));
-    tcase_add_test(all, a_member_change_with_unknown_outcome_suggests_listing_members);
-    tcase_add_test(all, a_write_to_an_unresponsive_node_suggests_other_nodes);
-    tcase_add_test(all, an_unreachable_cluster_exits_with_status_3);
-    tcase_add_loop_test(all, a_usage_error_exits_with_status_2_and_one_line, 0, COUNT(wrong));
-    tcase_add_test(all, a_misspelled_flag_is_named);
-    tcase_add_test(all, every_command_has_help);
-    tcase_add_test(all, a_role_is_printed_in_the_syntax_that_sets_it);
-    tcase_add_test(all, token_creation_prints_only_the_secret);
-    tcase_add_test(all, auth_errors_suggest_a_command);
-    tcase_add_test(all, whoami_prints_the_permissions);
-    tcase_add_test(all, a_script_runs_line_by_line);
-    tcase_add_test(all, a_script_continues_after_a_bad_line_and_fails);
-    tcase_add_test(all, the_shell_has_a_help_command);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

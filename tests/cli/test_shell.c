@@ -1,7 +1,7 @@
 /* test_shell.c - the shell in front of a terminal: prompt, editing, history, completion. */
 #include "tests/client/fake_http.h"
+#include "tests/support/test.h"
 
-#include <check.h>
 #include <errno.h>
 #include <poll.h>
 #include <pty.h>
@@ -121,7 +121,9 @@ static void respond_to_greeting(void)
     fake_respond(fake, 200, NULL, "{\"state\":\"follower\",\"version\":\"0.1.0\"}");
 }
 
-START_TEST(the_prompt_shows_the_node_and_then_the_leader)
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 40);
+
+TEST(the_prompt_shows_the_node_and_then_the_leader)
 {
     char leader[128], prompt[128];
     respond_to_greeting();
@@ -138,9 +140,8 @@ START_TEST(the_prompt_shows_the_node_and_then_the_leader)
     type("quit\n");
     ck_assert_int_eq(wait_for_end(), 0);
 }
-END_TEST
 
-START_TEST(the_history_is_saved_in_a_private_file)
+TEST(the_history_is_saved_in_a_private_file)
 {
     struct stat stat_of;
     char text[256] = "";
@@ -170,9 +171,8 @@ START_TEST(the_history_is_saved_in_a_private_file)
     type("quit\n");
     ck_assert_int_eq(wait_for_end(), 0);
 }
-END_TEST
 
-START_TEST(tab_completes_commands_and_keys)
+TEST(tab_completes_commands_and_keys)
 {
     respond_to_greeting();
     fake_respond(fake, 200, NULL,
@@ -192,9 +192,8 @@ START_TEST(tab_completes_commands_and_keys)
     type("quit\n");
     ck_assert_int_eq(wait_for_end(), 0);
 }
-END_TEST
 
-START_TEST(a_batch_is_entered_line_by_line)
+TEST(a_batch_is_entered_line_by_line)
 {
     respond_to_greeting();
     fake_respond(fake, 200, NULL,
@@ -218,9 +217,8 @@ START_TEST(a_batch_is_entered_line_by_line)
     type("exit\n");
     ck_assert_int_eq(wait_for_end(), 0);
 }
-END_TEST
 
-START_TEST(an_interrupt_clears_the_line)
+TEST(an_interrupt_clears_the_line)
 {
     respond_to_greeting();
     fake_respond(fake, 200, NULL, "{\"key\":\"k\",\"value\":\"found it\",\"revision\":58}");
@@ -233,24 +231,4 @@ START_TEST(an_interrupt_clears_the_line)
     expect("> ");
     type("quit\n");
     ck_assert_int_eq(wait_for_end(), 0);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("client shell");
-    TCase *all = tcase_create("all");
-    tcase_add_checked_fixture(all, setup, teardown);
-    tcase_set_timeout(all, 40);
-    suite_add_tcase(suite, all);
-    tcase_add_test(all, the_prompt_shows_the_node_and_then_the_leader);
-    tcase_add_test(all, the_history_is_saved_in_a_private_file);
-    tcase_add_test(all, tab_completes_commands_and_keys);
-    tcase_add_test(all, a_batch_is_entered_line_by_line);
-    tcase_add_test(all, an_interrupt_clears_the_line);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -77,18 +77,4 @@ static void expect_end(const struct holdfast_result *r, enum holdfast_error erro
 
 #define COUNT(array) (int)(sizeof(array) / sizeof((array)[0]))
 
-static int run_suite(Suite *suite, TCase **cases, int n)
-{
-    for (int i = 0; i < n; i++) {
-        tcase_add_checked_fixture(cases[i], setup, teardown);
-        tcase_set_timeout(cases[i], 30);
-        suite_add_tcase(suite, cases[i]);
-    }
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
-}
-
 #endif

@@ -1,5 +1,6 @@
 /* test_client.c - libholdfast: what its requests look like, and what it makes of responses. */
 #include "tests/client/client_fixture.h"
+#include "tests/support/test.h"
 
 static void expect_bytes(struct holdfast_bytes bytes, const void *data, size_t size)
 {
@@ -8,9 +9,11 @@ static void expect_bytes(struct holdfast_bytes bytes, const void *data, size_t s
     ck_assert_int_eq(((const char *)bytes.data)[size], '\0');
 }
 
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 30);
+
 /* ---- plain responses */
 
-START_TEST(get_returns_value_and_revisions)
+TEST(get_returns_value_and_revisions)
 {
     fake_respond(a, 200, "Holdfast-Revision: 61\r\n", GET_DONE);
     open_a(PATIENT_MS);
@@ -28,9 +31,8 @@ START_TEST(get_returns_value_and_revisions)
     expect_bytes(r->json, GET_DONE, strlen(GET_DONE));
     holdfast_result_free(r);
 }
-END_TEST
 
-START_TEST(get_decodes_base64_values)
+TEST(get_decodes_base64_values)
 {
     fake_respond(a, 200, NULL, "{\"key_b64\":\"AAE=\",\"value_b64\":\"/wAQ\",\"revision\":2}");
     fake_respond(a, 200, NULL, "{\"key\":\"k\",\"value_b64\":\"\",\"revision\":2}");
@@ -47,9 +49,8 @@ START_TEST(get_decodes_base64_values)
     expect_end(r, HOLDFAST_BROKEN_ANSWER, HOLDFAST_NOT_APPLIED);
     holdfast_result_free(r);
 }
-END_TEST
 
-START_TEST(put_sends_the_bytes_and_the_condition)
+TEST(put_sends_the_bytes_and_the_condition)
 {
     struct holdfast_call call = HOLDFAST_CALL_INIT;
     fake_respond(a, 200, NULL, PUT_DONE);
@@ -70,10 +71,9 @@ START_TEST(put_sends_the_bytes_and_the_condition)
     ck_assert_ptr_nonnull(strstr(q.headers, "Content-Type: application/octet-stream\r\n"));
     ck_assert_ptr_null(strstr(q.headers, "Expect:"));
 }
-END_TEST
 
 /* Otherwise a node's "not applied" comes too late, and the outcome is unknown. */
-START_TEST(a_short_timeout_leaves_the_node_time_to_respond)
+TEST(a_short_timeout_leaves_the_node_time_to_respond)
 {
     fake_respond(a, 200, NULL, PUT_DONE);
     open_a(300);
@@ -83,9 +83,8 @@ START_TEST(a_short_timeout_leaves_the_node_time_to_respond)
     ck_assert_ptr_nonnull(timeout);
     ck_assert_uint_le(strtoul(timeout + strlen("timeout="), NULL, 10), 250);
 }
-END_TEST
 
-START_TEST(an_empty_value_is_put)
+TEST(an_empty_value_is_put)
 {
     fake_respond(a, 200, NULL, PUT_DONE);
     open_a(PATIENT_MS);
@@ -94,7 +93,6 @@ START_TEST(an_empty_value_is_put)
     holdfast_result_free(r);
     ck_assert_ptr_nonnull(strstr(fake_request(a, 0).headers, "Content-Length: 0\r\n"));
 }
-END_TEST
 
 static const struct {
     const char *key;
@@ -115,7 +113,7 @@ static const struct {
     { "\n\r \t\"\\", 6, "/kv/%0A%0D%20%09%22%5C?" },
 };
 
-START_TEST(any_key_reaches_the_server_unchanged)
+LOOP_TEST(any_key_reaches_the_server_unchanged, 0, COUNT(key_cases))
 {
     fake_respond(a, 200, NULL, GET_DONE);
     open_a(PATIENT_MS);
@@ -127,9 +125,8 @@ START_TEST(any_key_reaches_the_server_unchanged)
     ck_assert_msg(strncmp(q.target, key_cases[_i].target, strlen(key_cases[_i].target)) == 0,
                   "expected %s..., got %s", key_cases[_i].target, q.target);
 }
-END_TEST
 
-START_TEST(invalid_keys_are_rejected_before_sending)
+TEST(invalid_keys_are_rejected_before_sending)
 {
     static const char long_key[HOLDFAST_KEY_MAX + 1] = "x";
     open_a(PATIENT_MS);
@@ -159,9 +156,8 @@ START_TEST(invalid_keys_are_rejected_before_sending)
     free(large);
     ck_assert_uint_eq(fake_count(a), 0);
 }
-END_TEST
 
-START_TEST(list_returns_a_page_and_its_cursor)
+TEST(list_returns_a_page_and_its_cursor)
 {
     struct holdfast_range range = HOLDFAST_RANGE_INIT;
     struct holdfast_call call = HOLDFAST_CALL_INIT;
@@ -201,9 +197,8 @@ START_TEST(list_returns_a_page_and_its_cursor)
     ck_assert_uint_eq(r->count, 1000000);
     holdfast_result_free(r);
 }
-END_TEST
 
-START_TEST(a_batch_is_encoded_and_its_response_decoded)
+TEST(a_batch_is_encoded_and_its_response_decoded)
 {
     struct holdfast_op ops[] = {
         { .type = HOLDFAST_OP_SET,
@@ -239,9 +234,8 @@ START_TEST(a_batch_is_encoded_and_its_response_decoded)
     ck_assert_int_eq(r->ops[2].type, HOLDFAST_OP_DELETE);
     holdfast_result_free(r);
 }
-END_TEST
 
-START_TEST(errors_carry_code_hint_and_revision)
+TEST(errors_carry_code_hint_and_revision)
 {
     fake_respond(
         a, 412, NULL,
@@ -266,9 +260,8 @@ START_TEST(errors_carry_code_hint_and_revision)
     ck_assert_uint_eq(r->n_kvs, 0);
     holdfast_result_free(r);
 }
-END_TEST
 
-START_TEST(status_and_info_are_parsed)
+TEST(status_and_info_are_parsed)
 {
     fake_respond(
         a, 200, NULL,
@@ -294,9 +287,8 @@ START_TEST(status_and_info_are_parsed)
     ck_assert_uint_eq(holdfast_nodes(db, NULL, 0), 2);
     holdfast_result_free(r);
 }
-END_TEST
 
-START_TEST(raw_response_bodies_are_returned_unchanged)
+TEST(raw_response_bodies_are_returned_unchanged)
 {
     fake_respond(a, 503, NULL, "[-]leader none\n");
     fake_respond(a, 200, NULL, "ok\n");
@@ -313,7 +305,6 @@ START_TEST(raw_response_bodies_are_returned_unchanged)
     expect_end(r, HOLDFAST_BAD_ARGUMENT, HOLDFAST_NOT_APPLIED);
     holdfast_result_free(r);
 }
-END_TEST
 
 /* ---- endpoints */
 
@@ -347,7 +338,7 @@ static const struct {
     { "a b\x01", NULL },
 };
 
-START_TEST(endpoints_are_parsed)
+LOOP_TEST(endpoints_are_parsed, 0, COUNT(endpoint_cases))
 {
     char why[HOLDFAST_MESSAGE_MAX] = "", found[2048] = "";
     char urls[HOLDFAST_NODES_MAX][HOLDFAST_URL_MAX];
@@ -366,7 +357,6 @@ START_TEST(endpoints_are_parsed)
     }
     ck_assert_str_eq(found, endpoint_cases[_i].urls);
 }
-END_TEST
 
 /* ---- tokens */
 
@@ -377,7 +367,7 @@ static void open_with_token(const char *token)
     ck_assert(holdfast_open(fake_url(a), &options, &db, NULL) == HOLDFAST_OK);
 }
 
-START_TEST(the_token_is_sent_and_can_be_replaced)
+TEST(the_token_is_sent_and_can_be_replaced)
 {
     open_with_token("hf_one");
     for (int i = 0; i < 2; i++) {
@@ -390,10 +380,9 @@ START_TEST(the_token_is_sent_and_can_be_replaced)
         ck_assert(holdfast_set_token(db, "hf_two") == HOLDFAST_OK);
     }
 }
-END_TEST
 
 /* What a node says of the others must not make the token cross the network in plain text. */
-START_TEST(with_a_token_remote_plain_http_nodes_are_not_discovered)
+TEST(with_a_token_remote_plain_http_nodes_are_not_discovered)
 {
     static const char leader[] = "Holdfast-Leader: http://192.0.2.1:8001\r\n";
     for (int with_token = 0; with_token < 2; with_token++) {
@@ -406,9 +395,8 @@ START_TEST(with_a_token_remote_plain_http_nodes_are_not_discovered)
         db = NULL;
     }
 }
-END_TEST
 
-START_TEST(auth_failures_have_their_own_error_codes)
+TEST(auth_failures_have_their_own_error_codes)
 {
     open_a(PATIENT_MS);
     fake_respond(a, 401, NULL,
@@ -424,29 +412,4 @@ START_TEST(auth_failures_have_their_own_error_codes)
     expect_end(r, HOLDFAST_FORBIDDEN, HOLDFAST_NOT_APPLIED);
     holdfast_result_free(r);
     ck_assert(holdfast_set_token(db, "hf_one") == HOLDFAST_BAD_ARGUMENT);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("client");
-    TCase *responses = tcase_create("answers"), *endpoints = tcase_create("endpoints");
-    TCase *tokens = tcase_create("tokens"), *cases[] = { responses, endpoints, tokens };
-    tcase_add_test(responses, get_returns_value_and_revisions);
-    tcase_add_test(responses, get_decodes_base64_values);
-    tcase_add_test(responses, a_short_timeout_leaves_the_node_time_to_respond);
-    tcase_add_test(responses, put_sends_the_bytes_and_the_condition);
-    tcase_add_test(responses, an_empty_value_is_put);
-    tcase_add_loop_test(responses, any_key_reaches_the_server_unchanged, 0, COUNT(key_cases));
-    tcase_add_test(responses, invalid_keys_are_rejected_before_sending);
-    tcase_add_test(responses, list_returns_a_page_and_its_cursor);
-    tcase_add_test(responses, a_batch_is_encoded_and_its_response_decoded);
-    tcase_add_test(responses, errors_carry_code_hint_and_revision);
-    tcase_add_test(responses, status_and_info_are_parsed);
-    tcase_add_test(responses, raw_response_bodies_are_returned_unchanged);
-    tcase_add_loop_test(endpoints, endpoints_are_parsed, 0, COUNT(endpoint_cases));
-    tcase_add_test(tokens, the_token_is_sent_and_can_be_replaced);
-    tcase_add_test(tokens, with_a_token_remote_plain_http_nodes_are_not_discovered);
-    tcase_add_test(tokens, auth_failures_have_their_own_error_codes);
-    return run_suite(suite, cases, COUNT(cases));
 }

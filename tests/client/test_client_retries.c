@@ -1,6 +1,7 @@
 /* test_client_retries.c - libholdfast against misbehaving servers: what it retries, which node
  * it picks, and which outcome it reports. */
 #include "tests/client/client_fixture.h"
+#include "tests/support/test.h"
 
 #include <pthread.h>
 #include <time.h>
@@ -19,9 +20,11 @@ static uint64_t now_ms(void)
     return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
 }
 
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 30);
+
 /* ---- what is repeated */
 
-START_TEST(a_write_is_retried_when_it_was_not_applied)
+TEST(a_write_is_retried_when_it_was_not_applied)
 {
     fake_respond(a, 503, "Retry-After: 1\r\n", NO_LEADER);
     fake_respond(a, 503, NULL, NO_LEADER);
@@ -33,9 +36,8 @@ START_TEST(a_write_is_retried_when_it_was_not_applied)
     ck_assert_str_eq(r->code, "");
     holdfast_result_free(r);
 }
-END_TEST
 
-START_TEST(a_refused_connection_leads_to_the_next_endpoint)
+TEST(a_refused_connection_leads_to_the_next_endpoint)
 {
     char dead[64], both[256];
     int fd = refusing_port(dead);
@@ -52,9 +54,8 @@ START_TEST(a_refused_connection_leads_to_the_next_endpoint)
     holdfast_result_free(r);
     close(fd);
 }
-END_TEST
 
-START_TEST(a_nodes_error_is_preferred_to_a_connection_error)
+TEST(a_nodes_error_is_preferred_to_a_connection_error)
 {
     char dead[64], both[256];
     int fd = refusing_port(dead);
@@ -71,9 +72,8 @@ START_TEST(a_nodes_error_is_preferred_to_a_connection_error)
     }
     close(fd);
 }
-END_TEST
 
-START_TEST(a_read_is_retried_when_the_connection_breaks)
+TEST(a_read_is_retried_when_the_connection_breaks)
 {
     fake_add(a, (struct fake_step) { .kind = FAKE_CLOSE });
     fake_add(a, (struct fake_step) { .kind = FAKE_CUT, .status = 200, .body = GET_DONE });
@@ -85,9 +85,8 @@ START_TEST(a_read_is_retried_when_the_connection_breaks)
     ck_assert_uint_eq(fake_count(a), 4);
     holdfast_result_free(r);
 }
-END_TEST
 
-START_TEST(an_unresponsive_node_does_not_use_up_a_reads_timeout)
+TEST(an_unresponsive_node_does_not_use_up_a_reads_timeout)
 {
     fake_add(a, (struct fake_step) { .kind = FAKE_SILENT });
     fake_respond(b, 200, NULL, GET_DONE);
@@ -97,7 +96,6 @@ START_TEST(an_unresponsive_node_does_not_use_up_a_reads_timeout)
     ck_assert_str_eq(r->node, fake_url(b));
     holdfast_result_free(r);
 }
-END_TEST
 
 /* ---- idempotency keys */
 
@@ -125,7 +123,7 @@ static void expect_put(const char *key, enum holdfast_outcome outcome)
     holdfast_result_free(r);
 }
 
-START_TEST(an_idempotency_key_is_acknowledged_only_with_no_attempt_in_flight)
+TEST(an_idempotency_key_is_acknowledged_only_with_no_attempt_in_flight)
 {
     fake_add(a, (struct fake_step) { .kind = FAKE_CLOSE });
     fake_respond(a, 504, NULL, TIMEOUT_UNKNOWN);
@@ -140,9 +138,8 @@ START_TEST(an_idempotency_key_is_acknowledged_only_with_no_attempt_in_flight)
     ck_assert_str_eq(sent(5, "Idempotency-Done"), "");
     expect_put("a\r\nb", HOLDFAST_NOT_APPLIED);
 }
-END_TEST
 
-START_TEST(json_that_only_reads_is_sent_without_an_idempotency_key)
+TEST(json_that_only_reads_is_sent_without_an_idempotency_key)
 {
     static const char *const bodies[] = {
         "{\"if\":[{\"key\":\"a\",\"exists\":true}],\"then\":[{\"type\":\"get\",\"key\":\"a\"}]}",
@@ -156,9 +153,8 @@ START_TEST(json_that_only_reads_is_sent_without_an_idempotency_key)
         ck_assert_int_eq(sent(i, "Idempotency-Key")[0] != '\0', i > 0);
     }
 }
-END_TEST
 
-START_TEST(a_refused_idempotency_key_is_dropped_only_if_that_is_safe)
+TEST(a_refused_idempotency_key_is_dropped_only_if_that_is_safe)
 {
     open_a(PATIENT_MS);
     fake_add(a, key_refusal);
@@ -173,11 +169,10 @@ START_TEST(a_refused_idempotency_key_is_dropped_only_if_that_is_safe)
     ck_assert_uint_eq(fake_count(a), 5);
     ck_assert_str_eq(sent(4, "Idempotency-Key"), "");
 }
-END_TEST
 
 /* ---- what is not (the outcome must be reported truthfully) */
 
-START_TEST(a_write_whose_connection_broke_has_an_unknown_outcome_and_no_retry)
+TEST(a_write_whose_connection_broke_has_an_unknown_outcome_and_no_retry)
 {
     db_flags = HOLDFAST_NO_IDEMPOTENCY_KEYS;
     fake_add(a, (struct fake_step) { .kind = FAKE_CLOSE });
@@ -189,10 +184,9 @@ START_TEST(a_write_whose_connection_broke_has_an_unknown_outcome_and_no_retry)
     ck_assert_uint_eq(fake_count(a), 1);
     ck_assert_uint_eq(fake_count(b), 0);
 }
-END_TEST
 
 /* libcurl alone would send it a second time: the kept connection closed before a response. */
-START_TEST(a_write_on_a_reused_connection_that_breaks_is_sent_once)
+TEST(a_write_on_a_reused_connection_that_breaks_is_sent_once)
 {
     db_flags = HOLDFAST_NO_IDEMPOTENCY_KEYS;
     fake_respond(a, 200, NULL, PUT_DONE);
@@ -208,9 +202,8 @@ START_TEST(a_write_on_a_reused_connection_that_breaks_is_sent_once)
     holdfast_result_free(r);
     ck_assert_uint_eq(fake_count(a), 2);
 }
-END_TEST
 
-START_TEST(a_write_that_times_out_has_an_unknown_outcome)
+TEST(a_write_that_times_out_has_an_unknown_outcome)
 {
     db_flags = HOLDFAST_NO_IDEMPOTENCY_KEYS;
     fake_add(a, (struct fake_step) { .kind = FAKE_SILENT });
@@ -223,9 +216,8 @@ START_TEST(a_write_that_times_out_has_an_unknown_outcome)
     ck_assert_uint_lt(now_ms() - before, 4000);
     ck_assert_uint_eq(fake_count(b), 0);
 }
-END_TEST
 
-START_TEST(a_write_with_unknown_outcome_is_not_retried)
+TEST(a_write_with_unknown_outcome_is_not_retried)
 {
     db_flags = HOLDFAST_NO_IDEMPOTENCY_KEYS;
     fake_respond(a, 504, NULL, TIMEOUT_UNKNOWN);
@@ -235,7 +227,6 @@ START_TEST(a_write_with_unknown_outcome_is_not_retried)
     ck_assert_uint_eq(r->attempts, 1);
     holdfast_result_free(r);
 }
-END_TEST
 
 static const char *const garbage[] = {
     "",
@@ -249,7 +240,7 @@ static const char *const garbage[] = {
     "{\"error\":{\"code\":1}}",
 };
 
-START_TEST(a_write_answered_with_garbage_has_an_unknown_outcome)
+LOOP_TEST(a_write_answered_with_garbage_has_an_unknown_outcome, 0, 2 * COUNT(garbage))
 {
     db_flags = HOLDFAST_NO_IDEMPOTENCY_KEYS;
     fake_respond(a, _i % 2 == 0 ? 200 : 502, NULL, garbage[_i / 2]);
@@ -259,9 +250,8 @@ START_TEST(a_write_answered_with_garbage_has_an_unknown_outcome)
     ck_assert_uint_eq(r->attempts, 1);
     holdfast_result_free(r);
 }
-END_TEST
 
-START_TEST(a_response_over_the_size_limit_is_aborted)
+TEST(a_response_over_the_size_limit_is_aborted)
 {
     struct holdfast_options options = HOLDFAST_OPTIONS_INIT;
     options.answer_max = 100 * 1000;
@@ -272,9 +262,8 @@ START_TEST(a_response_over_the_size_limit_is_aborted)
     ck_assert_ptr_nonnull(strstr(r->message, "100000"));
     holdfast_result_free(r);
 }
-END_TEST
 
-START_TEST(retries_stop_at_the_deadline)
+TEST(retries_stop_at_the_deadline)
 {
     char dead[64];
     int fd = refusing_port(dead);
@@ -288,9 +277,8 @@ START_TEST(retries_stop_at_the_deadline)
     holdfast_result_free(r);
     close(fd);
 }
-END_TEST
 
-START_TEST(retry_after_is_honoured)
+TEST(retry_after_is_honoured)
 {
     fake_respond(a, 429, "Retry-After: 1\r\n",
                 "{\"error\":{\"code\":\"overloaded\",\"message\":\"too many writes wait\","
@@ -303,11 +291,10 @@ START_TEST(retry_after_is_honoured)
     ck_assert_uint_ge(now_ms() - before, 1000);
     holdfast_result_free(r);
 }
-END_TEST
 
 /* ---- nodes that cannot serve (a write that waits at one of them cannot be taken back) */
 
-START_TEST(a_node_without_a_leader_does_not_delay_a_request)
+TEST(a_node_without_a_leader_does_not_delay_a_request)
 {
     fake_set_ready(a, 503);
     fake_add(a, (struct fake_step) { .kind = FAKE_SILENT, .forever = true });
@@ -322,9 +309,8 @@ START_TEST(a_node_without_a_leader_does_not_delay_a_request)
     ck_assert_uint_eq(fake_count(a), 0);
     ck_assert_uint_eq(fake_ready_count(a), 1); /* and is remembered */
 }
-END_TEST
 
-START_TEST(a_suspended_node_uses_only_a_fraction_of_a_writes_timeout)
+TEST(a_suspended_node_uses_only_a_fraction_of_a_writes_timeout)
 {
     fake_set_ready(a, 0);
     fake_add(a, (struct fake_step) { .kind = FAKE_SILENT, .forever = true });
@@ -340,9 +326,8 @@ START_TEST(a_suspended_node_uses_only_a_fraction_of_a_writes_timeout)
     ck_assert_uint_eq(fake_count(a), 0);
     ck_assert_uint_eq(fake_ready_count(a), 1);
 }
-END_TEST
 
-START_TEST(a_write_that_no_node_accepted_is_not_applied)
+TEST(a_write_that_no_node_accepted_is_not_applied)
 {
     fake_set_ready(a, 0);
     fake_set_ready(b, 0);
@@ -352,9 +337,8 @@ START_TEST(a_write_that_no_node_accepted_is_not_applied)
     holdfast_result_free(r);
     ck_assert_uint_eq(fake_count(a) + fake_count(b), 0);
 }
-END_TEST
 
-START_TEST(without_a_leader_the_caller_gets_a_nodes_error_message)
+TEST(without_a_leader_the_caller_gets_a_nodes_error_message)
 {
     fake_set_ready(a, 503);
     fake_set_ready(b, 503);
@@ -366,9 +350,8 @@ START_TEST(without_a_leader_the_caller_gets_a_nodes_error_message)
     ck_assert_str_eq(r->code, "no_leader");
     holdfast_result_free(r);
 }
-END_TEST
 
-START_TEST(the_member_list_comes_from_a_node_that_has_a_leader)
+TEST(the_member_list_comes_from_a_node_that_has_a_leader)
 {
     fake_set_ready(a, 503);
     fake_add(b, (struct fake_step) { .status = 200, .body = "{\"members\":[]}", .forever = true });
@@ -386,11 +369,10 @@ START_TEST(the_member_list_comes_from_a_node_that_has_a_leader)
     ck_assert_uint_lt(now_ms() - before, 10000);
     holdfast_result_free(r);
 }
-END_TEST
 
 /* ---- leaders, members, redirects */
 
-START_TEST(the_leader_named_in_a_response_gets_the_next_request)
+TEST(the_leader_named_in_a_response_gets_the_next_request)
 {
     char leader[128];
     snprintf(leader, sizeof(leader), "Holdfast-Leader: %s\r\n", fake_url(b));
@@ -405,9 +387,8 @@ START_TEST(the_leader_named_in_a_response_gets_the_next_request)
     ck_assert_str_eq(r->node, fake_url(b));
     holdfast_result_free(r);
 }
-END_TEST
 
-START_TEST(a_leader_that_is_gone_is_forgotten)
+TEST(a_leader_that_is_gone_is_forgotten)
 {
     char leader[128], dead[64];
     int fd = refusing_port(dead);
@@ -422,9 +403,8 @@ START_TEST(a_leader_that_is_gone_is_forgotten)
     holdfast_result_free(r);
     close(fd);
 }
-END_TEST
 
-START_TEST(a_redirect_is_followed_with_method_body_and_our_own_path)
+TEST(a_redirect_is_followed_with_method_body_and_our_own_path)
 {
     char location[128];
     snprintf(location, sizeof(location), "Location: %s/kv/other?raw\r\n", fake_url(b));
@@ -439,7 +419,6 @@ START_TEST(a_redirect_is_followed_with_method_body_and_our_own_path)
     ck_assert_msg(strncmp(q.target, "/kv/mine?raw", 12) == 0, "%s", q.target);
     ck_assert_str_eq(q.body, "v");
 }
-END_TEST
 
 static const char *const bad_locations[] = {
     "Location: ftp://127.0.0.1:1/\r\n",
@@ -450,7 +429,7 @@ static const char *const bad_locations[] = {
     "",
 };
 
-START_TEST(unusable_redirects_end_the_call)
+LOOP_TEST(unusable_redirects_end_the_call, 0, COUNT(bad_locations))
 {
     fake_add(a, (struct fake_step) {
                     .status = 307, .headers = bad_locations[_i], .body = "", .forever = true });
@@ -460,9 +439,8 @@ START_TEST(unusable_redirects_end_the_call)
     ck_assert_uint_lt(r->attempts, 20);
     holdfast_result_free(r);
 }
-END_TEST
 
-START_TEST(a_redirect_loop_ends)
+TEST(a_redirect_loop_ends)
 {
     char to_a[128], to_b[128];
     snprintf(to_a, sizeof(to_a), "Location: %s/\r\n", fake_url(a));
@@ -475,9 +453,8 @@ START_TEST(a_redirect_loop_ends)
     ck_assert_uint_lt(r->attempts, 60);
     holdfast_result_free(r);
 }
-END_TEST
 
-START_TEST(a_client_fails_over_when_its_only_configured_endpoint_dies)
+TEST(a_client_fails_over_when_its_only_configured_endpoint_dies)
 {
     char info[256];
     snprintf(info, sizeof(info),
@@ -498,9 +475,8 @@ START_TEST(a_client_fails_over_when_its_only_configured_endpoint_dies)
     ck_assert_str_eq(r->node, fake_url(b));
     holdfast_result_free(r);
 }
-END_TEST
 
-START_TEST(only_endpoints_disables_member_discovery)
+TEST(only_endpoints_disables_member_discovery)
 {
     struct holdfast_options options = HOLDFAST_OPTIONS_INIT;
     char leader[256];
@@ -519,9 +495,8 @@ START_TEST(only_endpoints_disables_member_discovery)
     ck_assert_uint_eq(fake_count(b), 0);
     ck_assert_uint_eq(fake_info_count(a), 0);
 }
-END_TEST
 
-START_TEST(a_call_for_one_node_goes_to_no_other)
+TEST(a_call_for_one_node_goes_to_no_other)
 {
     struct holdfast_call call = HOLDFAST_CALL_INIT;
     fake_respond(b, 200, NULL, "{\"state\":\"follower\"}");
@@ -533,9 +508,8 @@ START_TEST(a_call_for_one_node_goes_to_no_other)
     ck_assert_uint_eq(fake_count(a), 0);
     holdfast_result_free(r);
 }
-END_TEST
 
-START_TEST(connections_are_reused)
+TEST(connections_are_reused)
 {
     fake_add(a, (struct fake_step) { .status = 200, .body = PUT_DONE, .forever = true });
     open_a(PATIENT_MS);
@@ -546,7 +520,6 @@ START_TEST(connections_are_reused)
     }
     ck_assert_uint_eq(fake_connections(a), 1);
 }
-END_TEST
 
 static void *run_requests(void *arg)
 {
@@ -560,7 +533,7 @@ static void *run_requests(void *arg)
 }
 
 /* For the build with -fsanitize=thread above all. */
-START_TEST(many_threads_share_a_client)
+TEST(many_threads_share_a_client)
 {
     enum { THREADS = 6 };
     pthread_t threads[THREADS];
@@ -579,45 +552,4 @@ START_TEST(many_threads_share_a_client)
         ck_assert_uint_eq(good[i], 40);
     }
     ck_assert_uint_le(fake_connections(a) + fake_connections(b), 2 * THREADS);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("client retries");
-    TCase *retries = tcase_create("retries"), *nodes = tcase_create("nodes");
-    TCase *cases[] = { retries, nodes };
-    tcase_add_test(retries, a_write_is_retried_when_it_was_not_applied);
-    tcase_add_test(retries, a_refused_connection_leads_to_the_next_endpoint);
-    tcase_add_test(retries, a_nodes_error_is_preferred_to_a_connection_error);
-    tcase_add_test(retries, a_read_is_retried_when_the_connection_breaks);
-    tcase_add_test(retries, an_unresponsive_node_does_not_use_up_a_reads_timeout);
-    tcase_add_test(retries, a_write_whose_connection_broke_has_an_unknown_outcome_and_no_retry);
-    tcase_add_test(retries, a_write_on_a_reused_connection_that_breaks_is_sent_once);
-    tcase_add_test(retries, a_write_that_times_out_has_an_unknown_outcome);
-    tcase_add_test(retries, a_write_with_unknown_outcome_is_not_retried);
-    tcase_add_loop_test(retries, a_write_answered_with_garbage_has_an_unknown_outcome, 0,
-                        2 * COUNT(garbage));
-    tcase_add_test(retries, an_idempotency_key_is_acknowledged_only_with_no_attempt_in_flight);
-    tcase_add_test(retries, json_that_only_reads_is_sent_without_an_idempotency_key);
-    tcase_add_test(retries, a_refused_idempotency_key_is_dropped_only_if_that_is_safe);
-    tcase_add_test(retries, a_response_over_the_size_limit_is_aborted);
-    tcase_add_test(retries, retries_stop_at_the_deadline);
-    tcase_add_test(retries, retry_after_is_honoured);
-    tcase_add_test(nodes, a_node_without_a_leader_does_not_delay_a_request);
-    tcase_add_test(nodes, a_suspended_node_uses_only_a_fraction_of_a_writes_timeout);
-    tcase_add_test(nodes, a_write_that_no_node_accepted_is_not_applied);
-    tcase_add_test(nodes, without_a_leader_the_caller_gets_a_nodes_error_message);
-    tcase_add_test(nodes, the_member_list_comes_from_a_node_that_has_a_leader);
-    tcase_add_test(nodes, the_leader_named_in_a_response_gets_the_next_request);
-    tcase_add_test(nodes, a_leader_that_is_gone_is_forgotten);
-    tcase_add_test(nodes, a_redirect_is_followed_with_method_body_and_our_own_path);
-    tcase_add_loop_test(nodes, unusable_redirects_end_the_call, 0, COUNT(bad_locations));
-    tcase_add_test(nodes, a_redirect_loop_ends);
-    tcase_add_test(nodes, a_client_fails_over_when_its_only_configured_endpoint_dies);
-    tcase_add_test(nodes, only_endpoints_disables_member_discovery);
-    tcase_add_test(nodes, a_call_for_one_node_goes_to_no_other);
-    tcase_add_test(nodes, connections_are_reused);
-    tcase_add_test(nodes, many_threads_share_a_client);
-    return run_suite(suite, cases, COUNT(cases));
 }

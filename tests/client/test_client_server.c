@@ -1,10 +1,10 @@
 /* test_client_server.c - libholdfast against a real server on a real node: what went in comes out,
  * byte for byte, and both sides mean the same by every response. */
 #include "tests/node/one_node.h"
+#include "tests/support/test.h"
 
 #include <holdfast/client.h>
 
-#include <check.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -82,7 +82,9 @@ static void expect_value(struct holdfast_bytes key, struct holdfast_bytes value)
     holdfast_result_free(r);
 }
 
-START_TEST(values_round_trip_byte_for_byte)
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 60);
+
+TEST(values_round_trip_byte_for_byte)
 {
     enum { LARGE = 1024 * 1024 }; /* within the default --max-request-size */
     unsigned char all[256];
@@ -110,9 +112,8 @@ START_TEST(values_round_trip_byte_for_byte)
     }
     free(large);
 }
-END_TEST
 
-START_TEST(binary_keys_stay_distinct)
+TEST(binary_keys_stay_distinct)
 {
     char longest[HOLDFAST_KEY_MAX], all[255];
     memset(longest, '%', sizeof longest);
@@ -163,9 +164,8 @@ START_TEST(binary_keys_stay_distinct)
     expect(r, HOLDFAST_NOT_FOUND);
     holdfast_result_free(r);
 }
-END_TEST
 
-START_TEST(a_failed_condition_reports_the_revision)
+TEST(a_failed_condition_reports_the_revision)
 {
     struct holdfast_call call = HOLDFAST_CALL_INIT;
     uint64_t revision = put("k", "1");
@@ -185,9 +185,8 @@ START_TEST(a_failed_condition_reports_the_revision)
     ck_assert_uint_eq(r->revision, revision + 1);
     holdfast_result_free(r);
 }
-END_TEST
 
-START_TEST(reads_show_whether_a_key_expires)
+TEST(reads_show_whether_a_key_expires)
 {
     const struct holdfast_op ops[] = {
         { .type = HOLDFAST_OP_SET, .key = holdfast_text("a"), .ttl_ms = 3600000 },
@@ -205,9 +204,8 @@ START_TEST(reads_show_whether_a_key_expires)
     ck_assert_uint_eq(r->kvs->lease_ttl_ms, 3600000);
     holdfast_result_free(r);
 }
-END_TEST
 
-START_TEST(batches_are_all_or_nothing)
+TEST(batches_are_all_or_nothing)
 {
     put("b", "old");
     struct holdfast_op ops[] = {
@@ -238,9 +236,8 @@ START_TEST(batches_are_all_or_nothing)
     ck_assert_uint_eq(r->revision, 0);
     holdfast_result_free(r);
 }
-END_TEST
 
-START_TEST(transactions_compare_and_increment)
+TEST(transactions_compare_and_increment)
 {
     put("app/a", "1");
     const struct holdfast_comparison comparisons[] = {
@@ -298,9 +295,8 @@ START_TEST(transactions_compare_and_increment)
     expect(r, HOLDFAST_BAD_ARGUMENT);
     holdfast_result_free(r);
 }
-END_TEST
 
-START_TEST(lists_page_in_both_directions)
+TEST(lists_page_in_both_directions)
 {
     struct holdfast_range range = HOLDFAST_RANGE_INIT;
     char key[16];
@@ -341,9 +337,8 @@ START_TEST(lists_page_in_both_directions)
     ck_assert_uint_eq(r->deleted, 25);
     holdfast_result_free(r);
 }
-END_TEST
 
-START_TEST(reads_work_at_every_consistency_level)
+TEST(reads_work_at_every_consistency_level)
 {
     struct holdfast_call call = HOLDFAST_CALL_INIT;
     call.min_revision = put("k", "v");
@@ -355,9 +350,8 @@ START_TEST(reads_work_at_every_consistency_level)
         holdfast_result_free(r);
     }
 }
-END_TEST
 
-START_TEST(status_responses_of_a_real_server_are_parsed)
+TEST(status_responses_of_a_real_server_are_parsed)
 {
     struct holdfast_result *r = holdfast_status(db, NULL);
     expect(r, HOLDFAST_OK);
@@ -386,9 +380,8 @@ START_TEST(status_responses_of_a_real_server_are_parsed)
     ck_assert_str_eq(r->code, "no_route");
     holdfast_result_free(r);
 }
-END_TEST
 
-START_TEST(limit_errors_name_the_limit)
+TEST(limit_errors_name_the_limit)
 {
     struct holdfast_op *ops = calloc(10241, sizeof *ops);
     for (int i = 0; i < 10241; i++)
@@ -406,9 +399,8 @@ START_TEST(limit_errors_name_the_limit)
     ck_assert_int_eq(r->outcome, HOLDFAST_NOT_APPLIED);
     holdfast_result_free(r);
 }
-END_TEST
 
-START_TEST(the_example_runs)
+TEST(the_example_runs)
 {
     char command[1024], text[1024] = "";
     const char *top = getenv("top_builddir");
@@ -421,30 +413,4 @@ START_TEST(the_example_runs)
     ck_assert_str_eq(text, "counter is 1 at revision 3\ncounter is 2 at revision 4\n"
                            "counter is 3 at revision 5\nexample/b is \"moved\"\n"
                            "example/b = moved\nexample/counter = 3\ndeleted 2 keys\n");
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("client and server");
-    TCase *all = tcase_create("all");
-    tcase_add_checked_fixture(all, setup, teardown);
-    tcase_set_timeout(all, 60);
-    suite_add_tcase(suite, all);
-    tcase_add_test(all, values_round_trip_byte_for_byte);
-    tcase_add_test(all, binary_keys_stay_distinct);
-    tcase_add_test(all, a_failed_condition_reports_the_revision);
-    tcase_add_test(all, reads_show_whether_a_key_expires);
-    tcase_add_test(all, batches_are_all_or_nothing);
-    tcase_add_test(all, transactions_compare_and_increment);
-    tcase_add_test(all, lists_page_in_both_directions);
-    tcase_add_test(all, reads_work_at_every_consistency_level);
-    tcase_add_test(all, status_responses_of_a_real_server_are_parsed);
-    tcase_add_test(all, limit_errors_name_the_limit);
-    tcase_add_test(all, the_example_runs);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -1,10 +1,11 @@
 /* test_http_client.c - the client for requests between nodes, against a socket that replies with
  * given bytes, one at a time. */
+#include "tests/support/test.h"
+
 #include <holdfast/http_client.h>
 #include <holdfast/lookup.h>
 
 #include <arpa/inet.h>
-#include <check.h>
 #include <event2/bufferevent.h>
 #include <event2/event.h>
 #include <poll.h>
@@ -83,7 +84,9 @@ static void expect_failure(enum http_client_failure failure, const char *why)
     ck_assert_int_eq(result.failure, failure);
 }
 
-START_TEST(a_response_is_read_up_to_its_length)
+TEST_SETTINGS(.set_up = set_up, .tear_down = tear_down, .timeout_s = 60);
+
+TEST(a_response_is_read_up_to_its_length)
 {
     char expected[256];
     exchange("HTTP/1.1 409 Conflict\r\ncontent-length: 5\r\n\r\nhello");
@@ -93,9 +96,8 @@ START_TEST(a_response_is_read_up_to_its_length)
     ck_assert(result.failure == HTTP_CLIENT_OK && result.status == 409);
     ck_assert_str_eq(body, "hello");
 }
-END_TEST
 
-START_TEST(an_http_upgrade_passes_the_connection_to_the_caller)
+TEST(an_http_upgrade_passes_the_connection_to_the_caller)
 {
     request.upgrade_size = 3;
     exchange("HTTP/1.1 101 Switching Protocols\r\n\r\nabc");
@@ -104,9 +106,8 @@ START_TEST(an_http_upgrade_passes_the_connection_to_the_caller)
     ck_assert_int_ge(bufferevent_getfd(result.connection), 0);
     bufferevent_free(result.connection);
 }
-END_TEST
 
-START_TEST(invalid_responses_fail)
+TEST(invalid_responses_fail)
 {
     static const char *const replies[] = {
         "", "HTTP/1.1 200 OK\r\n", "SSH-2.0\r\n\r\n", "HTTP/1.1 -20 OK\r\n\r\n",
@@ -118,9 +119,8 @@ START_TEST(invalid_responses_fail)
         ck_assert_msg(result.failure == HTTP_CLIENT_RESPONSE && result.status == 0, "%s", replies[i]);
     }
 }
-END_TEST
 
-START_TEST(headers_have_a_limit)
+TEST(headers_have_a_limit)
 {
     char reply[HEAD_MAX + 2];
     for (int size = HEAD_MAX; size <= HEAD_MAX + 1; size++) {
@@ -130,9 +130,8 @@ START_TEST(headers_have_a_limit)
         ck_assert_int_eq(result.status, size <= HEAD_MAX ? 200 : 0);
     }
 }
-END_TEST
 
-START_TEST(the_failed_step_is_named)
+TEST(the_failed_step_is_named)
 {
     expect_failure(HTTP_CLIENT_CONNECT, "cannot connect: Connection refused");
     ck_assert_int_eq(listen(listener, 1), 0);
@@ -143,9 +142,8 @@ START_TEST(the_failed_step_is_named)
     request.address = "a..b:1"; /* rejected without asking a name server */
     expect_failure(HTTP_CLIENT_RESOLVE, "cannot resolve the name: Name or service not known");
 }
-END_TEST
 
-START_TEST(an_address_that_worked_is_used_without_resolving_the_name)
+TEST(an_address_that_worked_is_used_without_resolving_the_name)
 {
     exchange("HTTP/1.1 200 OK\r\n\r\n");
     request.hint = (struct http_client_hint){ result.remote, true };
@@ -155,7 +153,6 @@ START_TEST(an_address_that_worked_is_used_without_resolving_the_name)
     request.hint.worked = false;
     expect_failure(HTTP_CLIENT_RESOLVE, "cannot resolve the name: Name or service not known");
 }
-END_TEST
 
 /* Blocks until the pipe is closed. */
 static void read_pipe(void *query)
@@ -169,7 +166,7 @@ static void on_looked_up(void *arg, const void *query)
     calls++;
 }
 
-START_TEST(blocked_lookups_are_limited_and_can_be_cancelled)
+TEST(blocked_lookups_are_limited_and_can_be_cancelled)
 {
     int fds[2];
     ck_assert_int_eq(pipe(fds), 0);
@@ -187,35 +184,11 @@ START_TEST(blocked_lookups_are_limited_and_can_be_cancelled)
     event_base_dispatch(base);
     ck_assert_uint_eq(calls, 1);
 }
-END_TEST
 
-START_TEST(a_cancelled_request_does_not_call_back)
+TEST(a_cancelled_request_does_not_call_back)
 {
     calls = 0;
     http_client_cancel(http_client_start(base, &request, on_done, NULL));
     event_base_dispatch(base);
     ck_assert_uint_eq(calls, 0);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("http_client");
-    TCase *tcase = tcase_create("client");
-    tcase_set_timeout(tcase, 60);
-    tcase_add_checked_fixture(tcase, set_up, tear_down);
-    tcase_add_test(tcase, a_response_is_read_up_to_its_length);
-    tcase_add_test(tcase, an_http_upgrade_passes_the_connection_to_the_caller);
-    tcase_add_test(tcase, invalid_responses_fail);
-    tcase_add_test(tcase, headers_have_a_limit);
-    tcase_add_test(tcase, the_failed_step_is_named);
-    tcase_add_test(tcase, an_address_that_worked_is_used_without_resolving_the_name);
-    tcase_add_test(tcase, blocked_lookups_are_limited_and_can_be_cancelled);
-    tcase_add_test(tcase, a_cancelled_request_does_not_call_back);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -1,8 +1,8 @@
 /* test_evhttp_internals.c - what src/http assumes about evhttp beyond its documentation.  If this
  * fails with a new libevent, adapt src/http/evhttp_internals.h or connection.c. */
 #include "src/http/evhttp_internals.h"
+#include "tests/support/test.h"
 
-#include <check.h>
 #include <event2/buffer.h>
 #include <event2/event.h>
 #include <netinet/in.h>
@@ -84,7 +84,9 @@ static void feed_chunked_request(void)
     ck_assert_int_eq(bufferevent_get_enabled(bev), 0);
 }
 
-START_TEST(the_write_callback_ends_a_response_and_restores_the_callbacks)
+TEST_SETTINGS(.set_up = set_up, .tear_down = tear_down);
+
+TEST(the_write_callback_ends_a_response_and_restores_the_callbacks)
 {
     for (int i = 0; i < 2; i++) {
         feed_chunked_request();
@@ -96,7 +98,6 @@ START_TEST(the_write_callback_ends_a_response_and_restores_the_callbacks)
         ck_assert_int_eq(bufferevent_get_enabled(bev), EV_READ);
     }
 }
-END_TEST
 
 static void own_request(struct evhttp_connection *closed, void *arg)
 {
@@ -104,7 +105,7 @@ static void own_request(struct evhttp_connection *closed, void *arg)
     evhttp_request_own(request);
 }
 
-START_TEST(the_close_callback_can_keep_a_pending_request)
+TEST(the_close_callback_can_keep_a_pending_request)
 {
     feed_chunked_request();
     evhttp_connection_set_closecb(evcon, own_request, NULL);
@@ -113,29 +114,11 @@ START_TEST(the_close_callback_can_keep_a_pending_request)
     ck_assert_mem_eq(evbuffer_pullup(evhttp_request_get_input_buffer(request), 2), "ab", 2);
     evhttp_request_free(request);
 }
-END_TEST
 
-START_TEST(freeing_a_connection_closes_its_socket)
+TEST(freeing_a_connection_closes_its_socket)
 {
     char byte;
     evhttp_connection_free(evcon);
     event_base_loop(base, EVLOOP_NONBLOCK); /* a bufferevent is freed in a callback */
     ck_assert_int_eq(read(client, &byte, 1), 0);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("evhttp_internals");
-    TCase *tcase = tcase_create("assumptions");
-    suite_add_tcase(suite, tcase);
-    tcase_add_checked_fixture(tcase, set_up, tear_down);
-    tcase_add_test(tcase, the_write_callback_ends_a_response_and_restores_the_callbacks);
-    tcase_add_test(tcase, the_close_callback_can_keep_a_pending_request);
-    tcase_add_test(tcase, freeing_a_connection_closes_its_socket);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

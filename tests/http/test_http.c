@@ -3,6 +3,7 @@
  * Each gap in evhttp's checks has a test, here or in test_http_limits.c, that fails when
  * our own check is removed. */
 #include "http_fixture.h"
+#include "tests/support/test.h"
 
 #include <holdfast/address.h>
 
@@ -12,9 +13,11 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+TEST_SETTINGS(.set_up = fixture_setup_patient, .tear_down = fixture_teardown, .timeout_s = 60);
+
 /* ---- plain service */
 
-START_TEST(a_request_is_answered_and_the_connection_kept)
+TEST(a_request_is_answered_and_the_connection_kept)
 {
     int fd = tool_connect(port);
     for (int i = 0; i < 3; i++) {
@@ -29,9 +32,8 @@ START_TEST(a_request_is_answered_and_the_connection_kept)
     close(fd);
     wait_open(0);
 }
-END_TEST
 
-START_TEST(http_1_0_and_connection_close_are_honoured)
+TEST(http_1_0_and_connection_close_are_honoured)
 {
     const char *close10 = "GET /a HTTP/1.0\r\n\r\n";
     const char *keep10 = "GET /a HTTP/1.0\r\nConnection: keep-alive\r\n\r\n";
@@ -52,10 +54,9 @@ START_TEST(http_1_0_and_connection_close_are_honoured)
     check_status("close in a list", 200);
     close(fd);
 }
-END_TEST
 
 /* The server closes after a GET with a body, although the client asks for keep-alive. */
-START_TEST(a_close_by_the_server_is_announced_and_waits_for_the_client)
+TEST(a_close_by_the_server_is_announced_and_waits_for_the_client)
 {
     static const char *const texts[] = {
         "GET /a HTTP/1.0\r\nConnection: keep-alive\r\nContent-Length: 1\r\n\r\nx",
@@ -71,9 +72,8 @@ START_TEST(a_close_by_the_server_is_announced_and_waits_for_the_client)
         wait_open(0);
     }
 }
-END_TEST
 
-START_TEST(bodies_up_to_the_limit_round_trip_byte_for_byte)
+TEST(bodies_up_to_the_limit_round_trip_byte_for_byte)
 {
     static const size_t sizes[] = { 1, 100, 65536, 1024 * 1024, BODY_MAX };
     static char back[BODY_MAX + 1024];
@@ -101,9 +101,8 @@ START_TEST(bodies_up_to_the_limit_round_trip_byte_for_byte)
     }
     close(fd);
 }
-END_TEST
 
-START_TEST(chunked_bodies_are_read)
+TEST(chunked_bodies_are_read)
 {
     const char *text = "PUT /a HTTP/1.1\r\n" HOST "Transfer-Encoding: chunked\r\n\r\n"
                        "5\r\nhello\r\n6\r\n world\r\n0\r\n\r\n";
@@ -116,9 +115,8 @@ START_TEST(chunked_bodies_are_read)
     }
     close(fd);
 }
-END_TEST
 
-START_TEST(a_client_that_waits_for_100_continue_gets_it)
+TEST(a_client_that_waits_for_100_continue_gets_it)
 {
     const char *head = "PUT /a HTTP/1.1\r\n" HOST "Content-Length: 5\r\n"
                        "Expect: 100-continue\r\n\r\n";
@@ -133,9 +131,8 @@ START_TEST(a_client_that_waits_for_100_continue_gets_it)
                        "Expect: 100-continue\r\n\r\n", 413);
     check_refused_text("PUT /a HTTP/1.1\r\n" HOST "Content-Length: 5\r\nExpect: tea\r\n\r\n", 417);
 }
-END_TEST
 
-START_TEST(unknown_methods_are_passed_to_the_handler)
+TEST(unknown_methods_are_passed_to_the_handler)
 {
     static const char *const methods[] = { "PATCH", "OPTIONS", "TRACE", "CONNECT", "BREW", "get" };
     for (size_t i = 0; i < sizeof methods / sizeof methods[0]; i++) {
@@ -147,9 +144,8 @@ START_TEST(unknown_methods_are_passed_to_the_handler)
         close(fd);
     }
 }
-END_TEST
 
-START_TEST(query_parameters_may_contain_any_bytes)
+TEST(query_parameters_may_contain_any_bytes)
 {
     const char *text = GET("/query?flag&v=a%00b+c%2Bd");
     int fd = tool_connect(port);
@@ -161,11 +157,10 @@ START_TEST(query_parameters_may_contain_any_bytes)
     check_refused_text(GET("/query?v=1&v=2"), 400);
     check_refused_text(GET("/bad%2"), 400);
 }
-END_TEST
 
 /* ---- no body where none may be */
 
-START_TEST(head_204_and_304_have_no_body)
+TEST(head_204_and_304_have_no_body)
 {
     const char *head = "HEAD /kv/a HTTP/1.1\r\n" HOST "\r\n";
     int fd = tool_connect(port);
@@ -185,9 +180,8 @@ START_TEST(head_204_and_304_have_no_body)
     check_status("after 304", 200);
     close(fd);
 }
-END_TEST
 
-START_TEST(the_body_of_a_head_request_is_not_the_next_request)
+TEST(the_body_of_a_head_request_is_not_the_next_request)
 {
     static const char *const methods[] = { "HEAD", "TRACE", "BREW", "GET" };
     for (size_t i = 0; i < sizeof methods / sizeof methods[0]; i++) {
@@ -212,11 +206,10 @@ START_TEST(the_body_of_a_head_request_is_not_the_next_request)
         }
     }
 }
-END_TEST
 
 /* ---- what evhttp accepts silently */
 
-START_TEST(ambiguous_requests_are_refused_and_closed)
+TEST(ambiguous_requests_are_refused_and_closed)
 {
 #define PUT "PUT /a HTTP/1.1\r\n" HOST
     static const char *const texts[] = {
@@ -250,9 +243,8 @@ START_TEST(ambiguous_requests_are_refused_and_closed)
     ck_assert_uint_eq(stats().rejected_requests, sizeof texts / sizeof texts[0] + 3);
     check_alive();
 }
-END_TEST
 
-START_TEST(a_head_request_that_is_refused_gets_no_body)
+TEST(a_head_request_that_is_refused_gets_no_body)
 {
     static const char *const texts[] = {
         "HEAD /a HTTP/1.1\r\n\r\n",                         /* found in the head */
@@ -273,9 +265,8 @@ START_TEST(a_head_request_that_is_refused_gets_no_body)
         }
     }
 }
-END_TEST
 
-START_TEST(a_post_without_a_length_has_no_body)
+TEST(a_post_without_a_length_has_no_body)
 {
     static const char *const texts[] = {
         "POST /a HTTP/1.1\r\n" HOST "\r\n",
@@ -292,9 +283,8 @@ START_TEST(a_post_without_a_length_has_no_body)
     check_status("the connection is still in step", 200);
     close(fd);
 }
-END_TEST
 
-START_TEST(an_error_reaches_a_client_that_has_half_closed)
+TEST(an_error_reaches_a_client_that_has_half_closed)
 {
     static const char *const bad[] = { "GET /a HTTP/1.1\nHost: a\n\n",
                                        "PUT /a HTTP/1.1\r\n" HOST "Content-Length: x\r\n\r\nabc" };
@@ -310,9 +300,8 @@ START_TEST(an_error_reaches_a_client_that_has_half_closed)
     }
     wait_open(0);
 }
-END_TEST
 
-START_TEST(pipelined_requests_of_a_client_that_has_half_closed_are_answered)
+TEST(pipelined_requests_of_a_client_that_has_half_closed_are_answered)
 {
     bool closed;
     int fd = tool_connect(port);
@@ -323,7 +312,6 @@ START_TEST(pipelined_requests_of_a_client_that_has_half_closed_are_answered)
     ck_assert(closed);
     close(fd);
 }
-END_TEST
 
 static bool has_received(void *bytes)
 {
@@ -331,7 +319,7 @@ static bool has_received(void *bytes)
 }
 
 /* The end of the input is already there when the server reads the last part of the request. */
-START_TEST(a_request_in_parts_is_answered_after_a_half_close)
+TEST(a_request_in_parts_is_answered_after_a_half_close)
 {
     static const size_t sizes[] = { 1, 100, 1000, 3000, 5000, 16000, 20000, 40000 };
     static char text[41000];
@@ -355,9 +343,8 @@ START_TEST(a_request_in_parts_is_answered_after_a_half_close)
         }
     }
 }
-END_TEST
 
-START_TEST(an_error_follows_the_responses_to_earlier_requests)
+TEST(an_error_follows_the_responses_to_earlier_requests)
 {
     const char *text = GET("/one") GET("/two") "GET /x HTTP/1.1\r\n\r\n" GET("/three");
     int fd = tool_connect(port);
@@ -368,11 +355,10 @@ START_TEST(an_error_follows_the_responses_to_earlier_requests)
     ck_assert_str_eq(last_path, "/two");
     close(fd);
 }
-END_TEST
 
 /* ---- pipelining and cuts */
 
-START_TEST(pipelined_requests_are_answered_in_order_however_they_are_split)
+TEST(pipelined_requests_are_answered_in_order_however_they_are_split)
 {
     const char *text = GET("/first") POST("/body", "5", "12345") GET("/third?x=1")
         "PUT /c HTTP/1.1\r\n" HOST "Transfer-Encoding: chunked\r\n\r\n"
@@ -396,9 +382,8 @@ START_TEST(pipelined_requests_are_answered_in_order_however_they_are_split)
         wait_open(0);
     }
 }
-END_TEST
 
-START_TEST(a_request_may_come_byte_by_byte)
+TEST(a_request_may_come_byte_by_byte)
 {
     const char *text = POST("/a", "3", "xyz") GET("/last");
     int fd = tool_connect(port);
@@ -410,9 +395,8 @@ START_TEST(a_request_may_come_byte_by_byte)
     ck_assert_uint_eq(n_handled, 2);
     close(fd);
 }
-END_TEST
 
-START_TEST(random_bytes_and_splits_do_no_harm)
+TEST(random_bytes_and_splits_do_no_harm)
 {
     static const char *const parts[] = {
         GET("/a"), "HEAD /b HTTP/1.1\r\n" HOST "\r\n", POST("/c", "4", "abcd"), "\r\n", "\n", "5",
@@ -447,11 +431,10 @@ START_TEST(random_bytes_and_splits_do_no_harm)
     wait_open(0);
     check_alive();
 }
-END_TEST
 
 /* ---- clients that go, servers that stop */
 
-START_TEST(replying_to_a_disconnected_client_is_safe)
+TEST(replying_to_a_disconnected_client_is_safe)
 {
     for (uint32_t i = 0; i < 4; i++) {
         int fd = tool_connect(port);
@@ -469,9 +452,8 @@ START_TEST(replying_to_a_disconnected_client_is_safe)
     wait_open(0);
     check_alive();
 }
-END_TEST
 
-START_TEST(a_stopped_server_completes_pending_requests_and_closes)
+TEST(a_stopped_server_completes_pending_requests_and_closes)
 {
     bool closed;
     int idle = tool_connect(port), fd = tool_connect(port);
@@ -490,9 +472,8 @@ START_TEST(a_stopped_server_completes_pending_requests_and_closes)
     close(idle);
     close(fd);
 }
-END_TEST
 
-START_TEST(a_request_outlives_its_server)
+TEST(a_request_outlives_its_server)
 {
     int fd = tool_connect(port);
     ck_assert(tool_send_text(base, fd, POST("/hold", "5", "hello")));
@@ -504,9 +485,8 @@ START_TEST(a_request_outlives_its_server)
     reply(held[0], 200, slice_text("to nobody"));
     close(fd);
 }
-END_TEST
 
-START_TEST(invalid_or_busy_listen_addresses_are_reported)
+TEST(invalid_or_busy_listen_addresses_are_reported)
 {
     static const char *const wrong[] = { "", ":", "localhost", "localhost:", "localhost:x",
                                          "localhost:65536", "a b:1", "[::1:80", "::1:80",
@@ -535,43 +515,4 @@ START_TEST(invalid_or_busy_listen_addresses_are_reported)
     config.address = "no-such-host.invalid:80";
     ck_assert_int_eq(http_server_new(base, &config, fixture_handle, fixture_error_body, NULL, &other, why), ERR_NOT_FOUND);
     ck_assert_ptr_nonnull(strstr(why, "cannot be resolved"));
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("http");
-    TCase *tcase = tcase_create("server");
-    suite_add_tcase(suite, tcase);
-    tcase_add_checked_fixture(tcase, fixture_setup_patient, fixture_teardown);
-    tcase_set_timeout(tcase, 60);
-    tcase_add_test(tcase, a_request_is_answered_and_the_connection_kept);
-    tcase_add_test(tcase, http_1_0_and_connection_close_are_honoured);
-    tcase_add_test(tcase, a_close_by_the_server_is_announced_and_waits_for_the_client);
-    tcase_add_test(tcase, bodies_up_to_the_limit_round_trip_byte_for_byte);
-    tcase_add_test(tcase, chunked_bodies_are_read);
-    tcase_add_test(tcase, a_client_that_waits_for_100_continue_gets_it);
-    tcase_add_test(tcase, unknown_methods_are_passed_to_the_handler);
-    tcase_add_test(tcase, query_parameters_may_contain_any_bytes);
-    tcase_add_test(tcase, head_204_and_304_have_no_body);
-    tcase_add_test(tcase, the_body_of_a_head_request_is_not_the_next_request);
-    tcase_add_test(tcase, ambiguous_requests_are_refused_and_closed);
-    tcase_add_test(tcase, a_head_request_that_is_refused_gets_no_body);
-    tcase_add_test(tcase, a_post_without_a_length_has_no_body);
-    tcase_add_test(tcase, an_error_reaches_a_client_that_has_half_closed);
-    tcase_add_test(tcase, pipelined_requests_of_a_client_that_has_half_closed_are_answered);
-    tcase_add_test(tcase, a_request_in_parts_is_answered_after_a_half_close);
-    tcase_add_test(tcase, an_error_follows_the_responses_to_earlier_requests);
-    tcase_add_test(tcase, pipelined_requests_are_answered_in_order_however_they_are_split);
-    tcase_add_test(tcase, a_request_may_come_byte_by_byte);
-    tcase_add_test(tcase, random_bytes_and_splits_do_no_harm);
-    tcase_add_test(tcase, replying_to_a_disconnected_client_is_safe);
-    tcase_add_test(tcase, a_stopped_server_completes_pending_requests_and_closes);
-    tcase_add_test(tcase, a_request_outlives_its_server);
-    tcase_add_test(tcase, invalid_or_busy_listen_addresses_are_reported);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -4,6 +4,7 @@
 #include "tests/support/secure_socket.h"
 
 #include "src/http/server_state.h"
+#include "tests/support/test.h"
 
 #include <holdfast/clock.h>
 #include <holdfast/log.h>
@@ -22,7 +23,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-START_TEST(an_oversized_request_is_refused_with_the_limit)
+TEST_SETTINGS(.set_up = fixture_setup, .tear_down = fixture_teardown, .timeout_s = 60);
+
+TEST(an_oversized_request_is_refused_with_the_limit)
 {
     static char text[BODY_MAX + 2048];
     memset(text, 'a', sizeof text);
@@ -47,9 +50,8 @@ START_TEST(an_oversized_request_is_refused_with_the_limit)
     check_refused(text, (size_t)n + 1024 * 1024 + 9, 413);
     check_alive();
 }
-END_TEST
 
-START_TEST(a_refused_body_is_drained_before_closing)
+TEST(a_refused_body_is_drained_before_closing)
 {
     /* More than all buffers between hold: without it the client's writing fails, and many
      * clients then never read the response. */
@@ -64,7 +66,6 @@ START_TEST(a_refused_body_is_drained_before_closing)
     close(fd);
     wait_open(0);
 }
-END_TEST
 
 /* Pushes until the other side takes no more; returns how much the server has read. */
 static uint64_t push(int fd, char filling, uint64_t limit)
@@ -88,7 +89,7 @@ static uint64_t push(int fd, char filling, uint64_t limit)
     return stats().bytes_in - before;
 }
 
-START_TEST(an_unterminated_chunk_size_line_is_refused)
+TEST(an_unterminated_chunk_size_line_is_refused)
 {
     int fd = tool_connect(port);
     ck_assert(tool_send_text(base, fd, "PUT /a HTTP/1.1\r\n" HOST
@@ -106,9 +107,8 @@ START_TEST(an_unterminated_chunk_size_line_is_refused)
     check_status("endless size", 400);
     close(fd);
 }
-END_TEST
 
-START_TEST(pipelined_input_is_bounded_while_a_request_is_handled)
+TEST(pipelined_input_is_bounded_while_a_request_is_handled)
 {
     int fd = tool_connect(port);
     ck_assert(tool_send_text(base, fd, GET("/hold")));
@@ -120,9 +120,8 @@ START_TEST(pipelined_input_is_bounded_while_a_request_is_handled)
     check_status("held", 200);
     close(fd);
 }
-END_TEST
 
-START_TEST(pipelined_input_is_bounded_while_a_response_is_sent)
+TEST(pipelined_input_is_bounded_while_a_response_is_sent)
 {
     int fd = tool_connect(port);
     ck_assert(tool_send_text(base, fd, GET("/big")));
@@ -131,9 +130,8 @@ START_TEST(pipelined_input_is_bounded_while_a_response_is_sent)
     ck_assert_msg(taken < 64 * 1024, "the server took %llu bytes", (unsigned long long)taken);
     close(fd);
 }
-END_TEST
 
-START_TEST(a_flood_of_pipelined_requests_is_served_without_piling_up)
+TEST(a_flood_of_pipelined_requests_is_served_without_piling_up)
 {
     enum { MANY = 10000 };
     const size_t one = strlen(GET("/f")), size = MANY * one;
@@ -157,7 +155,6 @@ START_TEST(a_flood_of_pipelined_requests_is_served_without_piling_up)
     free(flood);
     close(fd);
 }
-END_TEST
 
 /* ---- deadlines */
 
@@ -185,7 +182,7 @@ static uint64_t restart_ms(void)
     return now_ms;
 }
 
-START_TEST(slow_headers_time_out)
+TEST(slow_headers_time_out)
 {
     uint64_t begun_ms = restart_ms();
     int fd = tool_connect(port);
@@ -197,9 +194,8 @@ START_TEST(slow_headers_time_out)
     ck_assert_uint_eq(stats().timeouts, 1);
     close(fd);
 }
-END_TEST
 
-START_TEST(an_event_source_gets_no_status_that_would_end_it)
+TEST(an_event_source_gets_no_status_that_would_end_it)
 {
     bool closed;
     int fd = tool_connect(port);
@@ -209,9 +205,8 @@ START_TEST(an_event_source_gets_no_status_that_would_end_it)
     ck_assert_str_eq(got, "");
     close(fd);
 }
-END_TEST
 
-START_TEST(slow_bodies_time_out)
+TEST(slow_bodies_time_out)
 {
     uint64_t begun_ms = restart_ms();
     int fd = tool_connect(port);
@@ -228,9 +223,8 @@ START_TEST(slow_bodies_time_out)
     check_status("slow chunk", 408);
     close(fd);
 }
-END_TEST
 
-START_TEST(idle_connections_are_closed_and_pending_requests_are_not)
+TEST(idle_connections_are_closed_and_pending_requests_are_not)
 {
     bool closed;
     int idle = tool_connect(port), fd = tool_connect(port);
@@ -246,9 +240,8 @@ START_TEST(idle_connections_are_closed_and_pending_requests_are_not)
     close(idle);
     close(fd);
 }
-END_TEST
 
-START_TEST(a_client_that_does_not_read_is_disconnected)
+TEST(a_client_that_does_not_read_is_disconnected)
 {
     int fd = tool_connect(port);
     ck_assert(tool_send_text(base, fd, GET("/big")));
@@ -260,10 +253,9 @@ START_TEST(a_client_that_does_not_read_is_disconnected)
     ck_assert_uint_eq(stats().timeouts, 1);
     close(fd);
 }
-END_TEST
 
 /* What the kernel keeps for us counts nowhere else. */
-START_TEST(the_socket_buffer_stays_small_for_a_client_that_does_not_read)
+TEST(the_socket_buffer_stays_small_for_a_client_that_does_not_read)
 {
     enum { MOST = 128 * 1024 };
     fixture_restart(HELD);
@@ -279,9 +271,8 @@ START_TEST(the_socket_buffer_stays_small_for_a_client_that_does_not_read)
     ck_assert_msg(waiting > 0 && waiting <= MOST, "%d bytes wait in the kernel", waiting);
     close(fd);
 }
-END_TEST
 
-START_TEST(a_slow_reader_gets_the_whole_response)
+TEST(a_slow_reader_gets_the_whole_response)
 {
     int fd = tool_connect(port);
     uint64_t start = clock_monotonic_ms();
@@ -296,11 +287,10 @@ START_TEST(a_slow_reader_gets_the_whole_response)
     ck_assert_uint_ge(n, BIG);
     close(fd);
 }
-END_TEST
 
 /* ---- numbers of connections */
 
-START_TEST(accepting_pauses_at_the_connection_limit_and_resumes_below_it)
+TEST(accepting_pauses_at_the_connection_limit_and_resumes_below_it)
 {
     enum { ALL = CONNECTIONS + 4 };
     int fds[ALL];
@@ -327,7 +317,6 @@ START_TEST(accepting_pauses_at_the_connection_limit_and_resumes_below_it)
     }
     ck_assert_uint_ge(stats().connections_refused, 1);
 }
-END_TEST
 
 static uint32_t n_cancelled[2];
 
@@ -338,7 +327,7 @@ static bool on_cancel(void *arg, struct http_request *request, enum http_cancel_
     return true;
 }
 
-START_TEST(a_request_whose_client_has_hung_up_holds_no_connection)
+TEST(a_request_whose_client_has_hung_up_holds_no_connection)
 {
     fixture_restart(HELD);
     server->config.cancel = on_cancel;
@@ -358,9 +347,8 @@ START_TEST(a_request_whose_client_has_hung_up_holds_no_connection)
     check_status("the one that waits", 200);
     close(waits);
 }
-END_TEST
 
-START_TEST(at_the_connection_limit_the_oldest_requests_are_cancelled)
+TEST(at_the_connection_limit_the_oldest_requests_are_cancelled)
 {
     int fds[CONNECTIONS + 1];
     fixture_restart(HELD);
@@ -382,9 +370,8 @@ START_TEST(at_the_connection_limit_the_oldest_requests_are_cancelled)
     for (int i = 0; i <= CONNECTIONS; i++)
         close(fds[i]);
 }
-END_TEST
 
-START_TEST(at_the_connection_limit_the_longest_idle_are_evicted)
+TEST(at_the_connection_limit_the_longest_idle_are_evicted)
 {
     int fds[CONNECTIONS - 1], fd;
     if (secure_wanted())
@@ -412,7 +399,6 @@ START_TEST(at_the_connection_limit_the_longest_idle_are_evicted)
     close(fd);
     wait_open(0);
 }
-END_TEST
 
 /* ---- bytes of all connections together */
 
@@ -429,7 +415,7 @@ static int send_part_of_body(int size)
     return fd;
 }
 
-START_TEST(large_bodies_are_refused_at_the_memory_limit)
+TEST(large_bodies_are_refused_at_the_memory_limit)
 {
     bool closed;
     int small, fds[3];
@@ -460,7 +446,6 @@ START_TEST(large_bodies_are_refused_at_the_memory_limit)
     wait_open(0);
     ck_assert_uint_eq(stats().bytes_buffered, 0);
 }
-END_TEST
 
 static size_t heap_bytes(void)
 {
@@ -468,7 +453,7 @@ static size_t heap_bytes(void)
     return info.uordblks + info.hblkhd;
 }
 
-START_TEST(tiny_chunks_do_not_keep_a_buffer_each)
+TEST(tiny_chunks_do_not_keep_a_buffer_each)
 {
     enum { CHUNKS = 200 };
     fixture_restart(HELD);
@@ -487,9 +472,8 @@ START_TEST(tiny_chunks_do_not_keep_a_buffer_each)
     check_status("tiny chunks", 200);
     close(fd);
 }
-END_TEST
 
-START_TEST(a_pipelined_byte_does_not_keep_the_buffer_of_the_last_body)
+TEST(a_pipelined_byte_does_not_keep_the_buffer_of_the_last_body)
 {
     enum { SIZE = 500000 };
     static const char head[] = POST("/hold", "500000", "");
@@ -508,14 +492,13 @@ START_TEST(a_pipelined_byte_does_not_keep_the_buffer_of_the_last_body)
     close(fd);
     wait_open(0);
 }
-END_TEST
 
 static void on_stream(void *calls)
 {
     ++*(int *)calls;
 }
 
-START_TEST(the_body_of_a_request_counts_for_as_long_as_its_stream_lasts)
+TEST(the_body_of_a_request_counts_for_as_long_as_its_stream_lasts)
 {
     enum { SIZE = 100000 };
     static const char head[] = POST("/hold", "100000", ""), bytes[SIZE];
@@ -534,9 +517,8 @@ START_TEST(the_body_of_a_request_counts_for_as_long_as_its_stream_lasts)
     close(fd);
     wait_open(0);
 }
-END_TEST
 
-START_TEST(an_unread_response_counts_against_the_memory_limit)
+TEST(an_unread_response_counts_against_the_memory_limit)
 {
     char path[4096];
     fixture_restart(HELD);
@@ -561,9 +543,8 @@ START_TEST(an_unread_response_counts_against_the_memory_limit)
     close(fd);
     close(other);
 }
-END_TEST
 
-START_TEST(trusted_connections_are_exempt_from_the_memory_limit)
+TEST(trusted_connections_are_exempt_from_the_memory_limit)
 {
     fixture_restart(64 * 1024);
     int fd = tool_connect(port);
@@ -579,7 +560,6 @@ START_TEST(trusted_connections_are_exempt_from_the_memory_limit)
     free(body);
     close(fd);
 }
-END_TEST
 
 /* Descriptors run out: accepting pauses instead of spinning, and serves again afterwards. */
 static int without_descriptors(void)
@@ -612,7 +592,7 @@ static int without_descriptors(void)
     return strstr(got, "200 OK") != NULL ? 0 : 4;
 }
 
-START_TEST(running_out_of_descriptors_pauses_accepting)
+TEST(running_out_of_descriptors_pauses_accepting)
 {
     pid_t child = fork();
     ck_assert_int_ge(child, 0);
@@ -625,43 +605,4 @@ START_TEST(running_out_of_descriptors_pauses_accepting)
     ck_assert_int_eq(waitpid(child, &status, 0), child);
     ck_assert_msg(WIFEXITED(status) && WEXITSTATUS(status) == 0, "the child ended with %x",
                   (unsigned)status);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("http limits");
-    TCase *tcase = tcase_create("server");
-    suite_add_tcase(suite, tcase);
-    tcase_add_checked_fixture(tcase, fixture_setup, fixture_teardown);
-    tcase_set_timeout(tcase, 60);
-    tcase_add_test(tcase, an_oversized_request_is_refused_with_the_limit);
-    tcase_add_test(tcase, a_refused_body_is_drained_before_closing);
-    tcase_add_test(tcase, an_unterminated_chunk_size_line_is_refused);
-    tcase_add_test(tcase, pipelined_input_is_bounded_while_a_request_is_handled);
-    tcase_add_test(tcase, pipelined_input_is_bounded_while_a_response_is_sent);
-    tcase_add_test(tcase, a_flood_of_pipelined_requests_is_served_without_piling_up);
-    tcase_add_test(tcase, slow_headers_time_out);
-    tcase_add_test(tcase, an_event_source_gets_no_status_that_would_end_it);
-    tcase_add_test(tcase, slow_bodies_time_out);
-    tcase_add_test(tcase, idle_connections_are_closed_and_pending_requests_are_not);
-    tcase_add_test(tcase, a_client_that_does_not_read_is_disconnected);
-    tcase_add_test(tcase, the_socket_buffer_stays_small_for_a_client_that_does_not_read);
-    tcase_add_test(tcase, a_slow_reader_gets_the_whole_response);
-    tcase_add_test(tcase, accepting_pauses_at_the_connection_limit_and_resumes_below_it);
-    tcase_add_test(tcase, a_request_whose_client_has_hung_up_holds_no_connection);
-    tcase_add_test(tcase, at_the_connection_limit_the_oldest_requests_are_cancelled);
-    tcase_add_test(tcase, at_the_connection_limit_the_longest_idle_are_evicted);
-    tcase_add_test(tcase, large_bodies_are_refused_at_the_memory_limit);
-    tcase_add_test(tcase, tiny_chunks_do_not_keep_a_buffer_each);
-    tcase_add_test(tcase, a_pipelined_byte_does_not_keep_the_buffer_of_the_last_body);
-    tcase_add_test(tcase, the_body_of_a_request_counts_for_as_long_as_its_stream_lasts);
-    tcase_add_test(tcase, an_unread_response_counts_against_the_memory_limit);
-    tcase_add_test(tcase, trusted_connections_are_exempt_from_the_memory_limit);
-    tcase_add_test(tcase, running_out_of_descriptors_pauses_accepting);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

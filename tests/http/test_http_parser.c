@@ -5,8 +5,8 @@
 #include <holdfast/percent.h>
 #include "src/http/request/header_list.h"
 #include "src/http/request/query.h"
+#include "tests/support/test.h"
 
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -21,7 +21,7 @@ static void check_percent(const char *in, bool plus, const char *out, size_t siz
                   got, (int)got, (const char *)space);
 }
 
-START_TEST(percent_decoding_is_binary_safe)
+TEST(percent_decoding_is_binary_safe)
 {
     check_percent("/kv/a%2Fb", false, "/kv/a/b", 7);
     check_percent("a%00b", false, "a\0b", 3);
@@ -30,16 +30,14 @@ START_TEST(percent_decoding_is_binary_safe)
     check_percent("", false, "", 0);
     check_percent("\xc3\xa4", false, "\xc3\xa4", 2);
 }
-END_TEST
 
-START_TEST(a_plus_is_a_space_in_queries_and_a_plus_in_paths)
+TEST(a_plus_is_a_space_in_queries_and_a_plus_in_paths)
 {
     check_percent("a+b%2B", false, "a+b+", 4);
     check_percent("a+b%2B", true, "a b+", 4);
 }
-END_TEST
 
-START_TEST(a_bad_percent_sequence_is_refused)
+TEST(a_bad_percent_sequence_is_refused)
 {
     static const char *const wrong[] = { "%", "%4", "a%", "%zz", "%0g", "%-1", "% 1", "%%41" };
     unsigned char space[16];
@@ -48,7 +46,6 @@ START_TEST(a_bad_percent_sequence_is_refused)
         ck_assert_msg(!percent_decode(slice_text(wrong[i]), false, space, &size),
                       "'%s' was accepted", wrong[i]);
 }
-END_TEST
 
 /* ---- query */
 
@@ -61,7 +58,7 @@ static void check_value(const struct query *query, const char *name, const char 
                   (const char *)found->value.data);
 }
 
-START_TEST(query_decoding_is_binary_safe)
+TEST(query_decoding_is_binary_safe)
 {
     struct query query;
     unsigned char space[128];
@@ -76,9 +73,8 @@ START_TEST(query_decoding_is_binary_safe)
     check_value(&query, "eq", "a=b", 3);
     ck_assert_ptr_null(query_find(&query, "absent"));
 }
-END_TEST
 
-START_TEST(query_decoding_stays_within_its_buffer)
+TEST(query_decoding_stays_within_its_buffer)
 {
     /* Under a sanitizer or valgrind a byte too many shows. */
     static const char *const texts[] = { "a", "a&b&c", "a=&b=", "abc=def", "%41=%42&c" };
@@ -89,9 +85,8 @@ START_TEST(query_decoding_stays_within_its_buffer)
         free(space);
     }
 }
-END_TEST
 
-START_TEST(a_malformed_query_is_refused)
+TEST(a_malformed_query_is_refused)
 {
     static const char *const wrong[] = { "=a",     "a=1&a=2", "a=%zz", "%zz=a",
                                          "a%00=b", "a&a",     "a=%4",  "%61=1&a=2" };
@@ -108,7 +103,6 @@ START_TEST(a_malformed_query_is_refused)
     unsigned char space[513];
     ck_assert_ptr_nonnull(query_parse(slice_text(many), &query, space));
 }
-END_TEST
 
 /* ---- heads */
 
@@ -139,7 +133,7 @@ static int parse_head(const char *text, size_t size, struct head *head, struct r
     return head_check((const unsigned char *)text, end, BODY_MAX, head, refusal) ? 0 : refusal->status;
 }
 
-START_TEST(the_number_of_headers_is_limited)
+TEST(the_number_of_headers_is_limited)
 {
     struct head head;
     struct refusal refusal;
@@ -150,9 +144,8 @@ START_TEST(the_number_of_headers_is_limited)
         ck_assert_int_eq(parse_head(text, strlen(text), &head, &refusal), n > HEADER_COUNT_MAX ? 431 : 0);
     }
 }
-END_TEST
 
-START_TEST(a_header_name_has_only_token_characters)
+TEST(a_header_name_has_only_token_characters)
 {
     for (int c = 1; c < 256; c++) {
         struct head head;
@@ -163,9 +156,8 @@ START_TEST(a_header_name_has_only_token_characters)
         ck_assert_msg((parse_head(text, strlen(text), &head, &refusal) == 0) == is_token, "%d", c);
     }
 }
-END_TEST
 
-START_TEST(the_first_header_of_a_name_is_found_in_any_case)
+TEST(the_first_header_of_a_name_is_found_in_any_case)
 {
     struct header_list list = { 0 };
     char name[16];
@@ -179,9 +171,8 @@ START_TEST(the_first_header_of_a_name_is_found_in_any_case)
     ck_assert_ptr_null(header_list_find(&list, "x-a"));
     header_list_clear(&list);
 }
-END_TEST
 
-START_TEST(a_plain_request_passes)
+TEST(a_plain_request_passes)
 {
     struct head head;
     struct refusal refusal;
@@ -192,9 +183,8 @@ START_TEST(a_plain_request_passes)
     ck_assert(head.has_body && !head.chunked && !head.close && !head.http10);
     ck_assert_uint_eq(head.content_length, 12);
 }
-END_TEST
 
-START_TEST(malformed_request_heads_are_refused)
+TEST(malformed_request_heads_are_refused)
 {
 #define GET "GET / HTTP/1.1\r\n"
 #define HOST "Host: a\r\n"
@@ -260,9 +250,8 @@ START_TEST(malformed_request_heads_are_refused)
         ck_assert(strlen(refusal.message) > 0 && strlen(refusal.code) > 0);
     }
 }
-END_TEST
 
-START_TEST(unusual_but_valid_request_heads_pass)
+TEST(unusual_but_valid_request_heads_pass)
 {
     static const char *const texts[] = {
         "GET / HTTP/1.0\r\n\r\n",
@@ -284,9 +273,8 @@ START_TEST(unusual_but_valid_request_heads_pass)
         ck_assert_msg(status == 0, "case %zu: status %d (%s)", i, status, refusal.message);
     }
 }
-END_TEST
 
-START_TEST(a_nul_byte_is_refused_at_any_position)
+TEST(a_nul_byte_is_refused_at_any_position)
 {
     const char text[] = "GET / HTTP/1.1\r\nHost: a\r\nA: bc\r\n\r\n";
     for (size_t i = 0; i < sizeof text - 3; i++) {
@@ -298,9 +286,8 @@ START_TEST(a_nul_byte_is_refused_at_any_position)
         ck_assert_msg(parse_head(copy, sizeof text - 1, &head, &refusal) == 400, "NUL at %zu", i);
     }
 }
-END_TEST
 
-START_TEST(keep_alive_follows_the_version_and_the_connection_header)
+TEST(keep_alive_follows_the_version_and_the_connection_header)
 {
     static const struct {
         bool close;
@@ -322,9 +309,8 @@ START_TEST(keep_alive_follows_the_version_and_the_connection_header)
         ck_assert_msg(head.close == cases[i].close, "case %zu", i);
     }
 }
-END_TEST
 
-START_TEST(a_request_head_is_found_however_it_is_split)
+TEST(a_request_head_is_found_however_it_is_split)
 {
     const char *text = GET HOST "A: b\r\n\r\nrest";
     size_t whole = strlen(text) - 4;
@@ -340,9 +326,8 @@ START_TEST(a_request_head_is_found_however_it_is_split)
         }
     }
 }
-END_TEST
 
-START_TEST(long_headers_and_a_long_uri_get_different_errors)
+TEST(long_headers_and_a_long_uri_get_different_errors)
 {
     static unsigned char text[REQUEST_LINE_MAX + 1];
     size_t end, most = strcspn(GET, "\n") + 1 + HEADERS_MAX;
@@ -362,7 +347,6 @@ START_TEST(long_headers_and_a_long_uri_get_different_errors)
     memcpy(text + most - 4, "\r\n\r\n", 4);
     ck_assert_int_eq(scan_head(text, most + 1, 0, HEADERS_MAX, &end, &refusal), SCAN_END);
 }
-END_TEST
 
 /* ---- chunks */
 
@@ -385,7 +369,7 @@ static enum scan scan_chunks(const char *text, size_t step, size_t *total, int *
     return SCAN_MORE;
 }
 
-START_TEST(the_end_of_a_chunked_body_is_found_however_it_is_split)
+TEST(the_end_of_a_chunked_body_is_found_however_it_is_split)
 {
     const char *text = "5\r\nhello\r\n00b\r\nhello\r\n0\r\nx\r\n0\r\n\r\n" GET;
     for (size_t step = 1; step < 50; step++) {
@@ -395,9 +379,8 @@ START_TEST(the_end_of_a_chunked_body_is_found_however_it_is_split)
         ck_assert_uint_eq(total, strlen(text) - strlen(GET));
     }
 }
-END_TEST
 
-START_TEST(malformed_chunks_are_refused)
+TEST(malformed_chunks_are_refused)
 {
     static const struct {
         int status;
@@ -423,35 +406,4 @@ START_TEST(malformed_chunks_are_refused)
     size_t total;
     int status;
     ck_assert_int_eq(scan_chunks("3e8\r\n", 1, &total, &status), SCAN_MORE); /* the limit itself */
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("http_parser");
-    TCase *tcase = tcase_create("pure");
-    suite_add_tcase(suite, tcase);
-    tcase_add_test(tcase, percent_decoding_is_binary_safe);
-    tcase_add_test(tcase, a_plus_is_a_space_in_queries_and_a_plus_in_paths);
-    tcase_add_test(tcase, a_bad_percent_sequence_is_refused);
-    tcase_add_test(tcase, query_decoding_is_binary_safe);
-    tcase_add_test(tcase, query_decoding_stays_within_its_buffer);
-    tcase_add_test(tcase, a_malformed_query_is_refused);
-    tcase_add_test(tcase, a_plain_request_passes);
-    tcase_add_test(tcase, the_number_of_headers_is_limited);
-    tcase_add_test(tcase, a_header_name_has_only_token_characters);
-    tcase_add_test(tcase, the_first_header_of_a_name_is_found_in_any_case);
-    tcase_add_test(tcase, malformed_request_heads_are_refused);
-    tcase_add_test(tcase, unusual_but_valid_request_heads_pass);
-    tcase_add_test(tcase, a_nul_byte_is_refused_at_any_position);
-    tcase_add_test(tcase, keep_alive_follows_the_version_and_the_connection_header);
-    tcase_add_test(tcase, a_request_head_is_found_however_it_is_split);
-    tcase_add_test(tcase, long_headers_and_a_long_uri_get_different_errors);
-    tcase_add_test(tcase, the_end_of_a_chunked_body_is_found_however_it_is_split);
-    tcase_add_test(tcase, malformed_chunks_are_refused);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

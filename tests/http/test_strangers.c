@@ -3,13 +3,13 @@
 #include "tests/support/net_tool.h"
 
 #include "src/http/stranger_queue.h"
+#include "tests/support/test.h"
 
 #include <holdfast/clock.h>
 #include <holdfast/http.h>
 #include <holdfast/log.h>
 
 #include <arpa/inet.h>
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -70,7 +70,9 @@ static void on_client_ready(evutil_socket_t fd, short what, void *arg)
     strcat(trace, "c");
 }
 
-START_TEST(a_busy_client_is_served_before_each_turn_but_cannot_starve_strangers)
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 60);
+
+TEST(a_busy_client_is_served_before_each_turn_but_cannot_starve_strangers)
 {
     struct stranger_queue queue;
     struct stranger strangers[3];
@@ -90,9 +92,8 @@ START_TEST(a_busy_client_is_served_before_each_turn_but_cannot_starve_strangers)
     close(pair[0]);
     close(pair[1]);
 }
-END_TEST
 
-START_TEST(addresses_take_turns)
+LOOP_TEST(addresses_take_turns, 0, 2)
 {
     /* Three strangers from one IPv4 address or IPv6 network, and then one from another. */
     static const char *const addresses[][4] = {
@@ -109,7 +110,6 @@ START_TEST(addresses_take_turns)
     ck_assert_msg(strcmp(trace, "mfff") == 0 || strcmp(trace, "fmff") == 0, "%s", trace);
     stranger_queue_fini(&queue);
 }
-END_TEST
 
 /* ---- a port for members */
 
@@ -179,7 +179,7 @@ static uint64_t largest_read(int fd)
     return largest;
 }
 
-START_TEST(a_stranger_is_read_in_small_steps_and_a_member_is_not)
+TEST(a_stranger_is_read_in_small_steps_and_a_member_is_not)
 {
     open_server(FEW_CONNECTIONS);
     int stranger = connect_and_send(""), member = connect_and_send(GET("/greet"));
@@ -189,9 +189,8 @@ START_TEST(a_stranger_is_read_in_small_steps_and_a_member_is_not)
     close(stranger);
     close(member);
 }
-END_TEST
 
-START_TEST(a_stranger_gets_one_response)
+TEST(a_stranger_gets_one_response)
 {
     char got[1024];
     bool closed;
@@ -202,9 +201,8 @@ START_TEST(a_stranger_gets_one_response)
     ck_assert_uint_eq(stats().requests, 1);
     close(fd);
 }
-END_TEST
 
-START_TEST(accepting_pauses_after_64_connections)
+TEST(accepting_pauses_after_64_connections)
 {
     int fds[150];
     open_server(1000);
@@ -221,10 +219,9 @@ START_TEST(accepting_pauses_after_64_connections)
     for (int i = 0; i < 150; i++)
         close(fds[i]);
 }
-END_TEST
 
 /* The strangers keep sending, so they are never idle in the usual sense. */
-START_TEST(a_flood_neither_closes_a_members_link_nor_keeps_another_member_out)
+TEST(a_flood_neither_closes_a_members_link_nor_keeps_another_member_out)
 {
     enum { FLOOD = 2 * FEW_CONNECTIONS };
     int flood[FLOOD];
@@ -252,9 +249,8 @@ START_TEST(a_flood_neither_closes_a_members_link_nor_keeps_another_member_out)
     close(newcomer);
     close(connected);
 }
-END_TEST
 
-START_TEST(a_member_is_not_evicted_while_it_waits_behind_slow_strangers)
+TEST(a_member_is_not_evicted_while_it_waits_behind_slow_strangers)
 {
     enum { MEMBER = FEW_CONNECTIONS - 1, ALL = 3 * FEW_CONNECTIONS };
     int fds[ALL];
@@ -264,26 +260,4 @@ START_TEST(a_member_is_not_evicted_while_it_waits_behind_slow_strangers)
     expect_response(fds[MEMBER]);
     for (int i = 0; i < ALL; i++)
         close(fds[i]);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("strangers");
-    TCase *tcase = tcase_create("strangers");
-    tcase_add_checked_fixture(tcase, setup, teardown);
-    tcase_set_timeout(tcase, 60);
-    tcase_add_test(tcase, a_busy_client_is_served_before_each_turn_but_cannot_starve_strangers);
-    tcase_add_loop_test(tcase, addresses_take_turns, 0, 2);
-    tcase_add_test(tcase, a_stranger_is_read_in_small_steps_and_a_member_is_not);
-    tcase_add_test(tcase, a_stranger_gets_one_response);
-    tcase_add_test(tcase, accepting_pauses_after_64_connections);
-    tcase_add_test(tcase, a_flood_neither_closes_a_members_link_nor_keeps_another_member_out);
-    tcase_add_test(tcase, a_member_is_not_evicted_while_it_waits_behind_slow_strangers);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

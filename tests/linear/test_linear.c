@@ -1,8 +1,8 @@
 /* test_linear.c - histories written by hand, good and bad: the checker accepts exactly the good
  * ones, and what it says about a bad one is short. */
 #include "tests/linear/linear.h"
+#include "tests/support/test.h"
 
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -48,16 +48,17 @@ static void bad(const char *lines)
     "\"op\":\"cas\",\"key\":\"" #key "\",\"value\":\"" #value "\",\"expected\":" #expected
 #define AT(revision, version) ",\"revision\":" #revision ",\"version\":" #version
 
-START_TEST(empty_and_sequential_histories_are_linearizable)
+TEST_SETTINGS(.timeout_s = 60);
+
+TEST(empty_and_sequential_histories_are_linearizable)
 {
     good("");
     good(OP(1, NONE(a), 1, 2, ok));
     good(OP(1, SET(a, x), 1, 2, ok) OP(1, GET(a, x), 3, 4, ok) OP(1, DELETE(a, true), 5, 6, ok)
              OP(1, NONE(a), 7, 8, ok) OP(1, DELETE(a, false), 9, 10, ok));
 }
-END_TEST
 
-START_TEST(concurrent_operations_may_come_in_either_order)
+TEST(concurrent_operations_may_come_in_either_order)
 {
     good(OP(1, SET(a, x), 1, 10, ok) OP(2, SET(a, y), 1, 10, ok) OP(3, GET(a, x), 11, 12, ok));
     good(OP(1, SET(a, x), 1, 10, ok) OP(2, SET(a, y), 1, 10, ok) OP(3, GET(a, y), 11, 12, ok));
@@ -66,23 +67,20 @@ START_TEST(concurrent_operations_may_come_in_either_order)
     /* what only touches overlaps */
     good(OP(1, SET(a, x), 1, 5, ok) OP(2, NONE(a), 5, 9, ok));
 }
-END_TEST
 
-START_TEST(the_checker_detects_a_stale_read)
+TEST(the_checker_detects_a_stale_read)
 {
     bad(OP(1, SET(a, x), 1, 2, ok) OP(1, SET(a, y), 3, 4, ok) OP(2, GET(a, x), 5, 6, ok));
     bad(OP(1, SET(a, x), 1, 2, ok) OP(2, NONE(a), 3, 4, ok));
 }
-END_TEST
 
-START_TEST(the_checker_detects_non_monotonic_reads)
+TEST(the_checker_detects_non_monotonic_reads)
 {
     bad(OP(1, SET(a, x), 1, 100, ok) OP(2, GET(a, x), 10, 20, ok) OP(3, NONE(a), 30, 40, ok));
     bad(OPEN(1, SET(a, x), 1) OP(2, GET(a, x), 10, 20, ok) OP(3, NONE(a), 30, 40, ok));
 }
-END_TEST
 
-START_TEST(the_checker_detects_a_lost_update)
+TEST(the_checker_detects_a_lost_update)
 {
     bad(OP(1, SET(a, x), 1, 2, ok) OP(2, NONE(a), 5, 6, ok) OP(2, NONE(a), 7, 8, ok));
     /* both saw revision 5 and both won */
@@ -90,9 +88,8 @@ START_TEST(the_checker_detects_a_lost_update)
             OP(3, CAS(a, z, 5) AT(7, 3), 3, 10, ok));
     bad(OP(1, CAS(a, x, 0), 1, 10, ok) OP(2, CAS(a, y, 0), 1, 10, ok));
 }
-END_TEST
 
-START_TEST(a_failed_compare_and_set_is_linearizable)
+TEST(a_failed_compare_and_set_is_linearizable)
 {
     good(OP(1, CAS(a, x, 0), 1, 10, ok) OP(2, CAS(a, y, 0), 1, 10, condition));
     good(OP(1, SET(a, x) AT(5, 1), 1, 2, ok) OP(2, CAS(a, y, 5) AT(6, 2), 3, 10, ok)
@@ -102,18 +99,16 @@ START_TEST(a_failed_compare_and_set_is_linearizable)
     bad(OP(1, SET(a, x) AT(5, 1), 1, 2, ok)
             OP(3, CAS(a, z, 4) ",\"failed_revision\":0", 3, 10, condition));
 }
-END_TEST
 
-START_TEST(the_checker_detects_a_read_of_a_failed_write)
+TEST(the_checker_detects_a_read_of_a_failed_write)
 {
     /* B48: answered "failed", and applied all the same */
     bad(OP(1, SET(a, x), 1, 2, failed) OP(2, GET(a, x), 3, 4, ok));
     bad(OP(2, GET(a, x), 3, 4, ok)); /* from nowhere */
     good(OP(1, SET(a, x), 1, 2, failed) OP(2, NONE(a), 3, 4, ok));
 }
-END_TEST
 
-START_TEST(a_write_with_unknown_outcome_may_be_applied_late_or_never)
+TEST(a_write_with_unknown_outcome_may_be_applied_late_or_never)
 {
     good(OPEN(1, SET(a, x), 1) OP(2, NONE(a), 10, 20, ok));
     good(OPEN(1, SET(a, x), 1) OP(2, GET(a, x), 10, 20, ok));
@@ -124,9 +119,8 @@ START_TEST(a_write_with_unknown_outcome_may_be_applied_late_or_never)
     bad(OPEN(1, SET(a, x), 1) OP(2, SET(a, y), 10, 20, ok) OP(2, GET(a, x), 30, 40, ok)
             OP(2, SET(a, z), 50, 60, ok) OP(2, GET(a, x), 70, 80, ok));
 }
-END_TEST
 
-START_TEST(the_checker_detects_a_write_applied_twice_by_its_version)
+TEST(the_checker_detects_a_write_applied_twice_by_its_version)
 {
     /* B47: the same value, written twice */
     good(OP(1, SET(a, x), 1, 2, ok) OP(2, GET(a, x) AT(2, 1), 3, 4, ok));
@@ -134,9 +128,8 @@ START_TEST(the_checker_detects_a_write_applied_twice_by_its_version)
     bad(OPEN(1, SET(a, x), 1) OP(2, GET(a, x) AT(3, 2), 3, 4, ok));
     good(OPEN(1, SET(a, x), 1) OPEN(2, SET(a, x), 1) OP(2, GET(a, x) AT(3, 2), 3, 4, ok));
 }
-END_TEST
 
-START_TEST(the_checker_detects_inconsistent_revisions)
+TEST(the_checker_detects_inconsistent_revisions)
 {
     bad(OP(1, SET(a, x) AT(5, 1), 1, 2, ok) OP(2, GET(a, x) AT(6, 1), 3, 4, ok));
     bad(OP(1, SET(a, x) AT(5, 1), 1, 2, ok) OP(2, SET(a, y) AT(4, 2), 3, 4, ok));
@@ -146,11 +139,10 @@ START_TEST(the_checker_detects_inconsistent_revisions)
     bad(OPEN(1, SET(a, x), 1) OP(2, GET(a, x) AT(6, 1), 3, 4, ok)
             OP(2, GET(a, x) AT(7, 1), 5, 6, ok));
 }
-END_TEST
 
 #define BATCH(ops) "\"op\":\"batch\",\"ops\":[" ops "]"
 
-START_TEST(batches_are_all_or_nothing_over_their_keys)
+TEST(batches_are_all_or_nothing_over_their_keys)
 {
     const char *batch = OP(1, BATCH("{" SET(a, x) "},{" SET(b, y) "}"), 1, 10, ok);
     char lines[2048];
@@ -173,7 +165,6 @@ START_TEST(batches_are_all_or_nothing_over_their_keys)
     good(OP(1, BATCH("{" SET(a, x) "},{" GET(a, x) "},{" DELETE(a, true) "}"), 1, 2, ok)
              OP(2, NONE(a), 3, 4, ok));
 }
-END_TEST
 
 #define ADD(key, by, value) "\"op\":\"add\",\"key\":\"" #key "\",\"by\":\"" #by "\",\"value\":\"" #value "\""
 #define TXN(succeeded, comparisons, then, otherwise)                                               \
@@ -181,7 +172,7 @@ END_TEST
 #define IF(key, what) "{\"op\":\"compare\",\"key\":\"" #key "\"," what "}"
 #define VALUE(value) "\"value\":\"" #value "\""
 
-START_TEST(the_checker_verifies_the_results_of_increments)
+TEST(the_checker_verifies_the_results_of_increments)
 {
     good(OP(1, ADD(n, 5, 5), 1, 2, ok) OP(1, ADD(n, -7, -2), 3, 4, ok) OP(2, GET(n, -2), 5, 6, ok));
     good(OP(1, ADD(n, 1, 2), 1, 9, ok) OP(2, ADD(n, 1, 1), 1, 9, ok));
@@ -194,9 +185,8 @@ START_TEST(the_checker_verifies_the_results_of_increments)
     bad(OP(1, SET(n, 9223372036854775807), 1, 2, ok) OP(1, ADD(n, 1, -9223372036854775808), 3, 4, ok));
     bad(OP(1, SET(n, 9223372036854775807), 1, 2, ok) OPEN(1, ADD(n, 1, 0), 3) OP(1, GET(n, -9223372036854775808), 4, 5, ok));
 }
-END_TEST
 
-START_TEST(transactions_apply_exactly_one_branch)
+TEST(transactions_apply_exactly_one_branch)
 {
 #define TAKE(succeeded) \
     TXN(succeeded, IF(lock, "\"found\":false"), "{" SET(lock, you) "}", "{" GET(lock, me) "},{" ADD(tries, 1, 1) "}")
@@ -212,9 +202,8 @@ START_TEST(transactions_apply_exactly_one_branch)
     good(OP(1, SET(a, x) AT(5, 1), 1, 2, ok) OP(1, TXN("true", IF(a, VALUE(x)) "," IF(a, "\"version\":1"), "", ""), 3, 4, ok));
     bad(OP(1, SET(a, x) AT(5, 1), 1, 2, ok) OP(1, TXN("true", IF(a, VALUE(x)) "," IF(a, "\"version\":2"), "", ""), 3, 4, ok));
 }
-END_TEST
 
-START_TEST(many_concurrent_writes_are_checked_quickly)
+TEST(many_concurrent_writes_are_checked_quickly)
 {
     char lines[64 * 1024];
     size_t n = 0;
@@ -230,9 +219,8 @@ START_TEST(many_concurrent_writes_are_checked_quickly)
                               100, i, 10 * i + 45, 10 * i + 49);
     ck_assert_int_ne(verdict_of(lines, NULL, 0), LINEAR_UNDECIDED);
 }
-END_TEST
 
-START_TEST(each_change_takes_a_revision_of_its_own)
+TEST(each_change_takes_a_revision_of_its_own)
 {
     bad(OP(1, SET(a, x) AT(5, 1), 1, 2, ok) OP(1, SET(a, y) AT(5, 2), 3, 4, ok));
     bad(OP(1, SET(a, x) AT(5, 1), 1, 2, ok) OPEN(2, SET(a, y), 3) OP(1, SET(a, z) AT(6, 3), 4, 5, ok));
@@ -242,10 +230,9 @@ START_TEST(each_change_takes_a_revision_of_its_own)
              OP(1, SET(b, z) AT(7, 2), 4, 5, ok) OP(1, SET(b, w) AT(8, 3), 6, 7, ok) OP(1, GET(a, y), 8, 9, ok)
                  OP(1, SET(b, v) AT(9, 4), 10, 11, ok));
 }
-END_TEST
 
 /* Any 15 of 30 open writes explain the version, but the first 15 are read later. */
-START_TEST(open_writes_that_are_read_late_are_checked_quickly)
+TEST(open_writes_that_are_read_late_are_checked_quickly)
 {
     char lines[8 * 1024];
     size_t n = 0;
@@ -256,9 +243,8 @@ START_TEST(open_writes_that_are_read_late_are_checked_quickly)
         n += (size_t)snprintf(lines + n, sizeof lines - n, OP(2, GET(a, v%d), %d, %d, ok), i, 60 + 2 * i, 61 + 2 * i);
     good(lines);
 }
-END_TEST
 
-START_TEST(the_report_omits_irrelevant_operations)
+TEST(the_report_omits_irrelevant_operations)
 {
     char report[4096] = "";
     enum linear_verdict verdict = verdict_of(
@@ -273,18 +259,16 @@ START_TEST(the_report_omits_irrelevant_operations)
     ck_assert_ptr_nonnull(strstr(report, "and this, which returned next, fits nowhere:\n"
                                          "         7 ..        8  process 2: get a -> x\n"));
 }
-END_TEST
 
-START_TEST(the_report_blames_a_stale_read_of_an_open_write)
+TEST(the_report_blames_a_stale_read_of_an_open_write)
 {
     char report[4096] = "";
     ck_assert_int_eq(verdict_of(OPEN(1, SET(a, x), 1) OP(2, GET(a, x), 3, 4, ok) OP(2, SET(a, y), 5, 6, ok)
                                     OP(3, GET(a, x), 7, 8, ok), report, sizeof report), LINEAR_BAD);
     ck_assert_ptr_nonnull(strstr(report, "fits nowhere:\n         7 ..        8  process 3: get a -> x\n"));
 }
-END_TEST
 
-START_TEST(bad_input_is_reported_with_its_line_number)
+TEST(bad_input_is_reported_with_its_line_number)
 {
     static const char *const lines[] = {
         "no json", "{}", "{\"op\":\"get\"}", "{\"op\":\"jump\",\"key\":\"a\"}",
@@ -305,9 +289,8 @@ START_TEST(bad_input_is_reported_with_its_line_number)
         linear_free(history);
     }
 }
-END_TEST
 
-START_TEST(a_history_round_trips_through_json)
+TEST(a_history_round_trips_through_json)
 {
     const char *lines =
         OP(1, SET(a, x) AT(5, 1), 1, 2, ok) OPEN(2, CAS(a, y, 5), 3)
@@ -332,7 +315,6 @@ START_TEST(a_history_round_trips_through_json)
     linear_free(history);
     ck_assert_str_eq(once, twice);
 }
-END_TEST
 
 #define APPEND(value) "\"op\":\"append\",\"prefix\":\"q\",\"value\":\"" #value "\""
 #define POP(value) "\"op\":\"pop\",\"prefix\":\"q\",\"value\":" #value
@@ -341,7 +323,7 @@ END_TEST
     "\"op\":\"txn\",\"if\":[{\"op\":\"compare\",\"key\":\"" #name "\",\"" #what "_below\":\"" #bound "\"}],\"succeeded\":" #holds
 #define ADD_BELOW(bound) "\"op\":\"add\",\"key\":\"n\",\"by\":\"2\",\"number_below\":\"" #bound "\""
 
-START_TEST(a_queue_returns_each_item_once_and_in_order)
+TEST(a_queue_returns_each_item_once_and_in_order)
 {
 #define TWO OP(1, APPEND(7), 1, 2, ok) OP(1, APPEND(8), 3, 4, ok)
     good(TWO OP(2, POP("7"), 5, 6, ok) OP(2, POP("8"), 7, 8, ok) OP(2, POP(null), 9, 10, ok));
@@ -352,9 +334,8 @@ START_TEST(a_queue_returns_each_item_once_and_in_order)
     good(TWO OP(2, BELOW(count, q, 3, true), 5, 6, ok) OP(2, BELOW(count, q, 2, false), 5, 6, ok));
     bad(TWO OP(2, BELOW(count, q, 2, true), 5, 6, ok));
 }
-END_TEST
 
-START_TEST(an_item_is_claimed_once_and_stays_in_its_queue)
+TEST(an_item_is_claimed_once_and_stays_in_its_queue)
 {
     good(TWO OP(2, CLAIM("7"), 5, 6, ok) OP(2, CLAIM("8"), 7, 8, ok) OP(2, CLAIM(null), 9, 10, ok) OP(2, POP("7"), 11, 12, ok));
     good(TWO OPEN(3, CLAIM(null), 5) OP(2, CLAIM("8"), 7, 8, ok) OP(2, BELOW(count, q, 2, false), 9, 10, ok));
@@ -363,49 +344,11 @@ START_TEST(an_item_is_claimed_once_and_stays_in_its_queue)
     bad(TWO OP(2, CLAIM("7"), 5, 6, ok) OP(2, CLAIM(null), 7, 8, ok));
     bad(TWO OP(2, CLAIM("7"), 5, 6, ok) OP(2, POP("8"), 7, 8, ok));
 }
-END_TEST
 
-START_TEST(a_counter_is_refused_exactly_at_its_bound)
+TEST(a_counter_is_refused_exactly_at_its_bound)
 {
     good(OP(1, ADD_BELOW(4), 1, 2, ok) OP(1, ADD_BELOW(4), 3, 4, condition) OP(1, BELOW(number, n, 3, true), 5, 6, ok));
     bad(OP(1, ADD_BELOW(4), 1, 2, ok) OP(1, ADD_BELOW(4), 3, 4, ok));
     bad(OP(1, ADD_BELOW(4), 1, 2, condition));
     bad(OP(1, ADD_BELOW(4), 1, 2, ok) OP(1, BELOW(number, n, 2, true), 3, 4, ok));
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("linearizability");
-    TCase *tc = tcase_create("histories");
-    tcase_set_timeout(tc, 60);
-    tcase_add_test(tc, empty_and_sequential_histories_are_linearizable);
-    tcase_add_test(tc, concurrent_operations_may_come_in_either_order);
-    tcase_add_test(tc, the_checker_detects_a_stale_read);
-    tcase_add_test(tc, the_checker_detects_non_monotonic_reads);
-    tcase_add_test(tc, the_checker_detects_a_lost_update);
-    tcase_add_test(tc, a_failed_compare_and_set_is_linearizable);
-    tcase_add_test(tc, the_checker_detects_a_read_of_a_failed_write);
-    tcase_add_test(tc, a_write_with_unknown_outcome_may_be_applied_late_or_never);
-    tcase_add_test(tc, the_checker_detects_a_write_applied_twice_by_its_version);
-    tcase_add_test(tc, the_checker_detects_inconsistent_revisions);
-    tcase_add_test(tc, batches_are_all_or_nothing_over_their_keys);
-    tcase_add_test(tc, the_checker_verifies_the_results_of_increments);
-    tcase_add_test(tc, transactions_apply_exactly_one_branch);
-    tcase_add_test(tc, a_queue_returns_each_item_once_and_in_order);
-    tcase_add_test(tc, an_item_is_claimed_once_and_stays_in_its_queue);
-    tcase_add_test(tc, a_counter_is_refused_exactly_at_its_bound);
-    tcase_add_test(tc, many_concurrent_writes_are_checked_quickly);
-    tcase_add_test(tc, each_change_takes_a_revision_of_its_own);
-    tcase_add_test(tc, open_writes_that_are_read_late_are_checked_quickly);
-    tcase_add_test(tc, the_report_omits_irrelevant_operations);
-    tcase_add_test(tc, the_report_blames_a_stale_read_of_an_open_write);
-    tcase_add_test(tc, bad_input_is_reported_with_its_line_number);
-    tcase_add_test(tc, a_history_round_trips_through_json);
-    suite_add_tcase(suite, tc);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -8,10 +8,10 @@
 #include "tests/node/hostile_peer.h"
 #include "tests/storage/memory_faults.h"
 #include "tests/statemachine/unknown_entries.h"
+#include "tests/support/test.h"
 
 #include <holdfast/log.h>
 
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -67,8 +67,15 @@ static void must_serve(void)
             ck_assert_int_eq(put(i, 10000), witnesses >> i & 1 ? ERR_WITNESS : OK);
 }
 
+static void set_log_level(void)
+{
+    log_set_level(getenv("HOLDFAST_HOSTILE_LOG") != NULL ? LOG_LEVEL_INFO : LOG_LEVEL_ERROR);
+}
+
+TEST_SETTINGS(.before_all = set_log_level, .timeout_s = NO_TIMEOUT);
+
 /* It sends the frame that a leader sends to a member that has lost acknowledged writes. */
-START_TEST(a_peer_cannot_convince_a_node_that_it_lost_acknowledged_writes)
+TEST(a_peer_cannot_convince_a_node_that_it_lost_acknowledged_writes)
 {
     set_up(1);
     ck_assert_int_eq(put(leader, 10000), OK);
@@ -87,10 +94,9 @@ START_TEST(a_peer_cannot_convince_a_node_that_it_lost_acknowledged_writes)
     must_serve();
     cluster_free(cluster);
 }
-END_TEST
 
 /* A node that has no leader asks all others; it is removed only if more than one says so. */
-START_TEST(one_member_cannot_convince_a_node_that_it_was_removed)
+TEST(one_member_cannot_convince_a_node_that_it_was_removed)
 {
     static const char why[] = "removed: by me";
     set_up(1);
@@ -109,11 +115,10 @@ START_TEST(one_member_cannot_convince_a_node_that_it_was_removed)
     ck_assert_ptr_nonnull(cluster_removed(cluster, victim));
     cluster_free(cluster);
 }
-END_TEST
 
 /* One leader's claim about the others' data, or its log, stops a node only until another one
  * leads. */
-START_TEST(one_leader_cannot_mark_all_nodes_as_diverged)
+TEST(one_leader_cannot_mark_all_nodes_as_diverged)
 {
     set_up(1);
     ck_assert_int_eq(put(leader, 10000), OK);
@@ -144,7 +149,6 @@ START_TEST(one_leader_cannot_mark_all_nodes_as_diverged)
     must_serve();
     cluster_free(cluster);
 }
-END_TEST
 
 static struct blob *configuration_of(uint32_t first_id)
 {
@@ -182,7 +186,7 @@ static void append_unknown_members(uint32_t to, raft_term term, uint32_t n)
 }
 
 /* Two configurations have as many members as the peer table has slots. */
-START_TEST(configurations_of_unknown_nodes_do_not_evict_the_sender)
+TEST(configurations_of_unknown_nodes_do_not_evict_the_sender)
 {
     for (uint32_t n = 2; n <= 64; n += 31) {
         set_up(1);
@@ -194,7 +198,6 @@ START_TEST(configurations_of_unknown_nodes_do_not_evict_the_sender)
         cluster_free(cluster);
     }
 }
-END_TEST
 
 /* ---- entries that this program does not know */
 
@@ -205,7 +208,7 @@ static void set_up_idle(void)
     cluster_run(cluster, 2000);
 }
 
-START_TEST(a_leader_does_not_propose_a_forwarded_command_that_it_does_not_know)
+TEST(a_leader_does_not_propose_a_forwarded_command_that_it_does_not_know)
 {
     set_up_idle();
     raft_index last = status_of(leader).last;
@@ -223,7 +226,6 @@ START_TEST(a_leader_does_not_propose_a_forwarded_command_that_it_does_not_know)
     must_serve();
     cluster_free(cluster);
 }
-END_TEST
 
 /* The entry after a node's last one, in its term. */
 static struct blob *next_unknown_record(int i, uint32_t node)
@@ -259,7 +261,7 @@ static enum err stale_get(uint32_t node)
     return op.err;
 }
 
-START_TEST(a_follower_stops_at_an_unknown_entry_until_it_has_another_leader)
+TEST(a_follower_stops_at_an_unknown_entry_until_it_has_another_leader)
 {
     for (int i = 0; i < UNKNOWN_ENTRIES; i++) {
         static struct client_op transfer;
@@ -283,9 +285,8 @@ START_TEST(a_follower_stops_at_an_unknown_entry_until_it_has_another_leader)
         cluster_free(cluster);
     }
 }
-END_TEST
 
-START_TEST(a_leader_whose_entry_no_follower_knows_is_replaced)
+TEST(a_leader_whose_entry_no_follower_knows_is_replaced)
 {
     set_up_idle();
     raft_term term = term_of(leader);
@@ -296,10 +297,9 @@ START_TEST(a_leader_whose_entry_no_follower_knows_is_replaced)
     must_serve();
     cluster_free(cluster);
 }
-END_TEST
 
 /* As after a newer program has run on its directory. */
-START_TEST(a_node_does_not_start_with_an_unknown_entry_in_its_log)
+TEST(a_node_does_not_start_with_an_unknown_entry_in_its_log)
 {
     for (int i = 0; i < UNKNOWN_ENTRIES; i++) {
         char advice[80];
@@ -317,7 +317,6 @@ START_TEST(a_node_does_not_start_with_an_unknown_entry_in_its_log)
         cluster_free(cluster);
     }
 }
-END_TEST
 
 /* ---- floods */
 
@@ -401,49 +400,21 @@ static void floods(bool lies)
     }
 }
 
-START_TEST(the_cluster_recovers_after_a_flood_of_hostile_frames)
+TEST(the_cluster_recovers_after_a_flood_of_hostile_frames)
 {
     floods(false);
 }
-END_TEST
 
-START_TEST(hostile_frames_from_a_false_leader_crash_no_node)
+TEST(hostile_frames_from_a_false_leader_crash_no_node)
 {
     floods(true);
 }
-END_TEST
 
-START_TEST(a_late_request_of_a_dead_process_does_not_block_its_successor)
+TEST(a_late_request_of_a_dead_process_does_not_block_its_successor)
 {
     static struct peer peer;
     const uint64_t live = UINT64_C(5) << 32, dead = UINT64_C(9) << 32;
     const uint64_t requests[] = { live + 1, dead + 7, live + 2 };
     for (int i = 0; i < 6; i++)
         ck_assert_int_eq(peers_is_duplicate(&peer, requests[i % 3]), i >= 3);
-}
-END_TEST
-
-int main(void)
-{
-    log_set_level(getenv("HOLDFAST_HOSTILE_LOG") != NULL ? LOG_LEVEL_INFO : LOG_LEVEL_ERROR);
-    Suite *suite = suite_create("node: a hostile member");
-    TCase *tcase = tcase_create("hostile");
-    tcase_set_timeout(tcase, 0);
-    tcase_add_test(tcase, a_peer_cannot_convince_a_node_that_it_lost_acknowledged_writes);
-    tcase_add_test(tcase, one_member_cannot_convince_a_node_that_it_was_removed);
-    tcase_add_test(tcase, one_leader_cannot_mark_all_nodes_as_diverged);
-    tcase_add_test(tcase, configurations_of_unknown_nodes_do_not_evict_the_sender);
-    tcase_add_test(tcase, a_leader_does_not_propose_a_forwarded_command_that_it_does_not_know);
-    tcase_add_test(tcase, a_follower_stops_at_an_unknown_entry_until_it_has_another_leader);
-    tcase_add_test(tcase, a_leader_whose_entry_no_follower_knows_is_replaced);
-    tcase_add_test(tcase, a_node_does_not_start_with_an_unknown_entry_in_its_log);
-    tcase_add_test(tcase, the_cluster_recovers_after_a_flood_of_hostile_frames);
-    tcase_add_test(tcase, hostile_frames_from_a_false_leader_crash_no_node);
-    tcase_add_test(tcase, a_late_request_of_a_dead_process_does_not_block_its_successor);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

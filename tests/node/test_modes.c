@@ -5,10 +5,10 @@
 #include "src/node/health/serving.h"
 #include "src/node/modes.h"
 #include "cluster.h"
+#include "tests/support/test.h"
 
 #include <holdfast/log.h>
 
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -99,7 +99,9 @@ static void list_denied(const struct node *node, char *out, size_t size)
     }
 }
 
-START_TEST(each_mode_denies_what_the_table_says)
+TEST_SETTINGS(.before_all = test_log_errors_only, .timeout_s = 60);
+
+LOOP_TEST(each_mode_denies_what_the_table_says, 0, sizeof MODES / sizeof MODES[0])
 {
     const struct mode *mode = &MODES[_i];
     struct cluster *cluster = cluster_new(&(struct cluster_options){
@@ -121,20 +123,4 @@ START_TEST(each_mode_denies_what_the_table_says)
     ck_assert_msg(health_own(node) == mode->health, "%s: expected the health %s, but has %s",
                   mode->name, health_name(mode->health), health_name(health_own(node)));
     cluster_free(cluster);
-}
-END_TEST
-
-int main(void)
-{
-    log_set_level(LOG_LEVEL_ERROR);
-    Suite *suite = suite_create("node modes");
-    TCase *all = tcase_create("all");
-    tcase_set_timeout(all, 60);
-    tcase_add_loop_test(all, each_mode_denies_what_the_table_says, 0, sizeof MODES / sizeof MODES[0]);
-    suite_add_tcase(suite, all);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -2,12 +2,12 @@
  * clock that the test owns. */
 #include "src/storage/memory/memory_disk.h"
 #include "tests/node/cluster.h"
+#include "tests/support/test.h"
 
 #include <holdfast/cluster_version.h>
 #include <holdfast/frame.h>
 #include <holdfast/log.h>
 
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -59,7 +59,9 @@ static void must_get(struct cluster *cluster, uint32_t node, const char *key, co
     ck_assert_str_eq(op.value, value);
 }
 
-START_TEST(any_node_takes_writes_and_reads)
+TEST_SETTINGS(.before_all = test_log_errors_only, .timeout_s = NO_TIMEOUT);
+
+TEST(any_node_takes_writes_and_reads)
 {
     struct cluster *cluster = reliable_cluster(3, 7);
     must_lead(cluster);
@@ -72,9 +74,8 @@ START_TEST(any_node_takes_writes_and_reads)
     }
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_cluster_of_one_serves)
+TEST(a_cluster_of_one_serves)
 {
     struct cluster *cluster = reliable_cluster(1, 3);
     must_lead(cluster);
@@ -86,10 +87,9 @@ START_TEST(a_cluster_of_one_serves)
     must_get(cluster, 0, "a", "1");
     cluster_free(cluster);
 }
-END_TEST
 
 /* B15, I7 */
-START_TEST(an_acknowledged_write_survives_a_crash_of_all_nodes)
+TEST(an_acknowledged_write_survives_a_crash_of_all_nodes)
 {
     for (uint64_t seed = 1; seed <= 30; seed++) {
         uint32_t n = seed % 3 == 0 ? 1 : 3;
@@ -107,9 +107,8 @@ START_TEST(an_acknowledged_write_survives_a_crash_of_all_nodes)
         cluster_free(cluster);
     }
 }
-END_TEST
 
-START_TEST(a_new_leader_takes_over_and_nothing_is_lost)
+TEST(a_new_leader_takes_over_and_nothing_is_lost)
 {
     struct cluster *cluster = reliable_cluster(3, 11);
     uint32_t leader = must_lead(cluster);
@@ -123,10 +122,9 @@ START_TEST(a_new_leader_takes_over_and_nothing_is_lost)
     must_get(cluster, leader, "b", "2");
     cluster_free(cluster);
 }
-END_TEST
 
 /* B48: what an isolated leader took has an unknown outcome until the partition heals. */
-START_TEST(a_write_during_a_leader_change_reports_the_correct_outcome)
+TEST(a_write_during_a_leader_change_reports_the_correct_outcome)
 {
     struct cluster *cluster = reliable_cluster(3, 13);
     uint32_t leader = must_lead(cluster);
@@ -152,10 +150,9 @@ START_TEST(a_write_during_a_leader_change_reports_the_correct_outcome)
     }
     cluster_free(cluster);
 }
-END_TEST
 
 /* I8, B38, B40 */
-START_TEST(an_isolated_leader_serves_no_linearizable_read)
+TEST(an_isolated_leader_serves_no_linearizable_read)
 {
     struct cluster *cluster = reliable_cluster(3, 17);
     uint32_t leader = must_lead(cluster);
@@ -174,10 +171,9 @@ START_TEST(an_isolated_leader_serves_no_linearizable_read)
     ck_assert_str_eq(early.value, "2");
     cluster_free(cluster);
 }
-END_TEST
 
 /* A follower that lags must not show members of long ago as the leader's. */
-START_TEST(a_follower_returns_the_leaders_cluster_info_only_after_catching_up)
+TEST(a_follower_returns_the_leaders_cluster_info_only_after_catching_up)
 {
     struct cluster *cluster = reliable_cluster(3, 21);
     uint32_t leader = must_lead(cluster), follower = (leader + 1) % 3;
@@ -199,10 +195,9 @@ START_TEST(a_follower_returns_the_leaders_cluster_info_only_after_catching_up)
     ck_assert_uint_eq(node_members(cluster_node(cluster, follower), members), 4);
     cluster_free(cluster);
 }
-END_TEST
 
 /* Thesis 6.4.1: the target of a transfer gets votes in spite of the lease. */
-START_TEST(a_leadership_transfer_ends_the_leader_lease)
+TEST(a_leadership_transfer_ends_the_leader_lease)
 {
     struct cluster *cluster = reliable_cluster(3, 19);
     uint32_t leader = must_lead(cluster);
@@ -224,9 +219,8 @@ START_TEST(a_leadership_transfer_ends_the_leader_lease)
     must_get(cluster, leader, "a", "1");
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(the_leader_lease_ends_before_another_leader_can_write)
+TEST(the_leader_lease_ends_before_another_leader_can_write)
 {
     struct cluster *cluster = reliable_cluster(3, 19);
     uint32_t leader = must_lead(cluster);
@@ -252,14 +246,13 @@ START_TEST(the_leader_lease_ends_before_another_leader_can_write)
     ck_assert_int_ne(read.err, OK);
     cluster_free(cluster);
 }
-END_TEST
 
 static void wait_done(struct op *op)
 {
     ++*(uint32_t *)op->user;
 }
 
-START_TEST(the_oldest_reads_waiting_for_a_revision_are_evicted_at_the_limit)
+TEST(the_oldest_reads_waiting_for_a_revision_are_evicted_at_the_limit)
 {
     enum { MORE = 20, ALL = WAITS_MAX + MORE };
     static struct op ops[ALL];
@@ -282,9 +275,8 @@ START_TEST(the_oldest_reads_waiting_for_a_revision_are_evicted_at_the_limit)
     cluster_free(cluster);
     ck_assert_uint_eq(n_done, ALL);
 }
-END_TEST
 
-START_TEST(a_stale_read_reports_its_staleness)
+TEST(a_stale_read_reports_its_staleness)
 {
     struct cluster *cluster = reliable_cluster(3, 23);
     uint32_t leader = must_lead(cluster), other = (leader + 1) % 3;
@@ -307,9 +299,8 @@ START_TEST(a_stale_read_reports_its_staleness)
     ck_assert_uint_lt(read.op.read.staleness_ms, 200);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_wiped_disk_is_refused_under_its_old_id) /* B37 */
+TEST(a_wiped_disk_is_refused_under_its_old_id) /* B37 */
 {
     struct cluster *cluster = reliable_cluster(3, 29);
     uint32_t leader = must_lead(cluster), victim = (leader + 1) % 3;
@@ -324,10 +315,9 @@ START_TEST(a_wiped_disk_is_refused_under_its_old_id) /* B37 */
     must_put(cluster, leader, "a", "2"); /* the rest goes on */
     cluster_free(cluster);
 }
-END_TEST
 
 /* As with an old copy of its directory, or a disk that lied about a flush. */
-START_TEST(a_node_that_lost_acknowledged_writes_stops_permanently)
+TEST(a_node_that_lost_acknowledged_writes_stops_permanently)
 {
     struct cluster *cluster = reliable_cluster(3, 37);
     uint32_t leader = must_lead(cluster), victim = (leader + 1) % 3;
@@ -350,10 +340,9 @@ START_TEST(a_node_that_lost_acknowledged_writes_stops_permanently)
     ck_assert_msg(cluster_refused(cluster, victim) != NULL, "it has not forgotten that");
     cluster_free(cluster);
 }
-END_TEST
 
 /* B13, etcd #13527 */
-START_TEST(a_leader_whose_disk_hangs_steps_down)
+TEST(a_leader_whose_disk_hangs_steps_down)
 {
     struct cluster *cluster = reliable_cluster(3, 31);
     uint32_t leader = must_lead(cluster);
@@ -373,9 +362,8 @@ START_TEST(a_leader_whose_disk_hangs_steps_down)
     must_get(cluster, leader, "b", "3");
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_follower_far_behind_catches_up_without_an_election)
+TEST(a_follower_far_behind_catches_up_without_an_election)
 {
     struct cluster *cluster = reliable_cluster(3, 37);
     uint32_t leader = must_lead(cluster), lame = (leader + 1) % 3;
@@ -399,9 +387,8 @@ START_TEST(a_follower_far_behind_catches_up_without_an_election)
     ck_assert_uint_eq(before.term, after.term);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(entries_larger_than_one_append_reach_a_follower)
+TEST(entries_larger_than_one_append_reach_a_follower)
 {
     struct cluster *cluster = reliable_cluster(3, 41);
     uint32_t leader = must_lead(cluster), lame = (leader + 1) % 3;
@@ -427,9 +414,8 @@ START_TEST(entries_larger_than_one_append_reach_a_follower)
                   (int)(cluster_now(cluster) - since));
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(any_node_returns_the_leaders_cluster_info)
+TEST(any_node_returns_the_leaders_cluster_info)
 {
     struct cluster *cluster = reliable_cluster(3, 43);
     uint32_t leader = must_lead(cluster);
@@ -452,7 +438,6 @@ START_TEST(any_node_returns_the_leaders_cluster_info)
     }
     cluster_free(cluster);
 }
-END_TEST
 
 static bool stopped(struct cluster *cluster, void *arg)
 {
@@ -461,7 +446,7 @@ static bool stopped(struct cluster *cluster, void *arg)
 }
 
 /* _i > 0: that follower is gone, and in one case it is the leader's first choice. */
-START_TEST(a_leader_transfers_leadership_and_flushes_on_shutdown)
+LOOP_TEST(a_leader_transfers_leadership_and_flushes_on_shutdown, 0, 3)
 {
     struct cluster *cluster = reliable_cluster(3, 47);
     uint32_t leader = must_lead(cluster);
@@ -481,10 +466,9 @@ START_TEST(a_leader_transfers_leadership_and_flushes_on_shutdown)
     must_put(cluster, (leader + 1 + (_i == 1)) % 3, "a", "2");
     cluster_free(cluster);
 }
-END_TEST
 
 /* The clock moves on between the steps of one turn, which must never go back in time. */
-START_TEST(the_clock_may_advance_within_an_event_loop_iteration)
+TEST(the_clock_may_advance_within_an_event_loop_iteration)
 {
     for (uint32_t reads = 1; reads <= 7; reads++) {
         struct cluster_options options = { .n = 3, .seed = 50 + reads, .delay_min_ms = 1,
@@ -501,7 +485,6 @@ START_TEST(the_clock_may_advance_within_an_event_loop_iteration)
         cluster_free(cluster);
     }
 }
-END_TEST
 
 /* The body with which `from` forwards a write to `to`, as the network may repeat it at any time. */
 static void deliver_forward(struct cluster *cluster, uint32_t from, uint32_t to, raft_term term)
@@ -540,7 +523,7 @@ static uint64_t revision_at(struct cluster *cluster, uint32_t node)
 
 /* B47: found by the simulator.  A leader takes a forwarded write, restarts, leads again, and only
  * then the network brings the same body once more. */
-START_TEST(a_duplicate_forwarded_write_is_ignored_after_a_restart)
+TEST(a_duplicate_forwarded_write_is_ignored_after_a_restart)
 {
     struct cluster *cluster = reliable_cluster(3, 4);
     uint32_t leader = must_lead(cluster), follower = (leader + 1) % 3;
@@ -567,9 +550,8 @@ START_TEST(a_duplicate_forwarded_write_is_ignored_after_a_restart)
     ck_assert_msg(revision_at(cluster, leader) == before + 1, "the write was applied twice");
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_condition_is_evaluated_at_apply_time) /* B49 */
+TEST(a_condition_is_evaluated_at_apply_time) /* B49 */
 {
     struct cluster *cluster = reliable_cluster(3, 53);
     uint32_t leader = must_lead(cluster);
@@ -586,7 +568,6 @@ START_TEST(a_condition_is_evaluated_at_apply_time) /* B49 */
     ck_assert_int_eq(lost, ERR_CONDITION_FAILED);
     cluster_free(cluster);
 }
-END_TEST
 
 /* ---- anything may fail, then everything heals */
 
@@ -724,48 +705,11 @@ static void one_seed(uint64_t seed)
     cluster_free(cluster);
 }
 
-START_TEST(acknowledged_writes_survive_random_faults)
+TEST(acknowledged_writes_survive_random_faults)
 {
     const char *seeds = getenv("NODE_SEEDS"), *from = getenv("NODE_SEED_FROM");
     uint64_t first = from != NULL ? strtoull(from, NULL, 10) : 1;
     uint64_t count = seeds != NULL ? strtoull(seeds, NULL, 10) : 60;
     for (uint64_t seed = first; seed < first + count; seed++)
         one_seed(seed);
-}
-END_TEST
-
-int main(void)
-{
-    log_set_level(LOG_LEVEL_ERROR);
-    TCase *one = tcase_create("node");
-    tcase_set_timeout(one, 0);
-    tcase_add_test(one, any_node_takes_writes_and_reads);
-    tcase_add_test(one, a_cluster_of_one_serves);
-    tcase_add_test(one, a_duplicate_forwarded_write_is_ignored_after_a_restart);
-    tcase_add_test(one, an_acknowledged_write_survives_a_crash_of_all_nodes);
-    tcase_add_test(one, a_new_leader_takes_over_and_nothing_is_lost);
-    tcase_add_test(one, a_write_during_a_leader_change_reports_the_correct_outcome);
-    tcase_add_test(one, an_isolated_leader_serves_no_linearizable_read);
-    tcase_add_test(one, a_follower_returns_the_leaders_cluster_info_only_after_catching_up);
-    tcase_add_test(one, a_leadership_transfer_ends_the_leader_lease);
-    tcase_add_test(one, the_leader_lease_ends_before_another_leader_can_write);
-    tcase_add_test(one, a_stale_read_reports_its_staleness);
-    tcase_add_test(one, the_oldest_reads_waiting_for_a_revision_are_evicted_at_the_limit);
-    tcase_add_test(one, a_wiped_disk_is_refused_under_its_old_id);
-    tcase_add_test(one, a_node_that_lost_acknowledged_writes_stops_permanently);
-    tcase_add_test(one, a_leader_whose_disk_hangs_steps_down);
-    tcase_add_test(one, a_follower_far_behind_catches_up_without_an_election);
-    tcase_add_test(one, entries_larger_than_one_append_reach_a_follower);
-    tcase_add_test(one, any_node_returns_the_leaders_cluster_info);
-    tcase_add_loop_test(one, a_leader_transfers_leadership_and_flushes_on_shutdown, 0, 3);
-    tcase_add_test(one, the_clock_may_advance_within_an_event_loop_iteration);
-    tcase_add_test(one, a_condition_is_evaluated_at_apply_time);
-    tcase_add_test(one, acknowledged_writes_survive_random_faults);
-    Suite *suite = suite_create("node");
-    suite_add_tcase(suite, one);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -2,6 +2,7 @@
 #include "peer_fixture.h"
 
 #include "src/peer/transport.h"
+#include "tests/support/test.h"
 
 #include <event2/bufferevent.h>
 #include <event2/listener.h>
@@ -101,7 +102,9 @@ static int forge_call(const char *path, uint64_t ticket, int status)
     return forge_greeting(path, header, status);
 }
 
-START_TEST(large_frames_and_replies_travel_on_a_call_back)
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 60);
+
+TEST(large_frames_and_replies_travel_on_a_call_back)
 {
     struct network *network = transport_network(open_node->transport);
     connect_hidden();
@@ -114,9 +117,8 @@ START_TEST(large_frames_and_replies_travel_on_a_call_back)
     send_text(&hidden, open_node, LANE_BULK, false, "?and back");
     WAIT(hidden.responses, 1);
 }
-END_TEST
 
-START_TEST(a_ticket_is_valid_once_and_for_one_lane)
+TEST(a_ticket_is_valid_once_and_for_one_lane)
 {
     static const char *const invalid[] = { "", "0", "0000000000000000", "not a ticket at all",
                                            "00000000000000000000000000000001" };
@@ -136,9 +138,8 @@ START_TEST(a_ticket_is_valid_once_and_for_one_lane)
     ck_assert_uint_ne(link_ticket(link_to_hidden(LANE_CONTROL)), ticket);
     close(forge_call("/raft/control", ticket, 403));
 }
-END_TEST
 
-START_TEST(a_peer_that_calls_back_and_falls_silent_is_given_up)
+TEST(a_peer_that_calls_back_and_falls_silent_is_given_up)
 {
     set_peer_address(open_node, &hidden, "127.0.0.1", 1);
     int fd = forge_call("/raft/bulk", link_ticket(link_to_hidden(LANE_BULK)), 101);
@@ -147,10 +148,9 @@ START_TEST(a_peer_that_calls_back_and_falls_silent_is_given_up)
     ck_assert_uint_eq(open_node->unsent, 0);
     close(fd);
 }
-END_TEST
 
 /* A refusal can stop a node, so it must come from the address that the node has dialled. */
-START_TEST(a_refusal_does_not_arrive_through_a_call_back)
+TEST(a_refusal_does_not_arrive_through_a_call_back)
 {
     connect_hidden();
     uint32_t lost = open_node->unreachable[LANE_BULK];
@@ -159,7 +159,6 @@ START_TEST(a_refusal_does_not_arrive_through_a_call_back)
     WAIT(open_node->unreachable[LANE_BULK], lost + 1);
     ck_assert_uint_eq(open_node->refused, 0);
 }
-END_TEST
 
 static bool is_readable(void *fd)
 {
@@ -185,7 +184,7 @@ static void upgrade(int fd)
 }
 
 /* The test plays the peer that asks. */
-START_TEST(hostile_requests_for_calls_cause_one_call_at_a_time)
+LOOP_TEST(hostile_requests_for_calls_cause_one_call_at_a_time, 0, 3)
 {
     static const unsigned char request[] = { 0, 200, ANSWER_CHALLENGE + 1, ANSWER_CALL + LANE_BULK, 8, 7, 6, 5, 4, 3, 2, 1 };
     static const char *const endings[] = { "\xff\xff\xff\xff", "\x03\x00\x00\x00xyz", "\x10" };
@@ -222,7 +221,6 @@ START_TEST(hostile_requests_for_calls_cause_one_call_at_a_time)
     close(stream);
     close(listener);
 }
-END_TEST
 
 /* ---- a server in between: a relay, or another program */
 
@@ -300,7 +298,7 @@ static struct link_status status_of_hidden(void)
     return status;
 }
 
-START_TEST(another_program_at_the_address_is_a_failed_dial)
+LOOP_TEST(another_program_at_the_address_is_a_failed_dial, 0, 3)
 {
     static const char *const pages[] = {
         "HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\n<html>",
@@ -320,7 +318,6 @@ START_TEST(another_program_at_the_address_is_a_failed_dial)
     ck_assert_uint_eq(open_node->refused, 0);
     stop_middle();
 }
-END_TEST
 
 enum { LARGE = 200 * 1000 };
 
@@ -346,7 +343,7 @@ static bool is_repaired(void *sent)
 }
 
 /* First a call back that loses the padding, too; then a dialled link that passes it. */
-START_TEST(a_bulk_lane_that_keeps_stalling_is_blocked_until_it_carries_large_data)
+LOOP_TEST(a_bulk_lane_that_keeps_stalling_is_blocked_until_it_carries_large_data, 0, 2)
 {
     uint32_t sent = 0;
     start_hidden(&hidden, CLOSED, 0);
@@ -364,26 +361,4 @@ START_TEST(a_bulk_lane_that_keeps_stalling_is_blocked_until_it_carries_large_dat
     middle.cutoff = SIZE_MAX;
     ck_assert_msg(tool_wait(base, is_repaired, &sent, WAIT_MS), "the link stays blocked");
     stop_middle();
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("call back");
-    TCase *tcase = tcase_create("links");
-    suite_add_tcase(suite, tcase);
-    tcase_add_checked_fixture(tcase, setup, teardown);
-    tcase_set_timeout(tcase, 60);
-    tcase_add_test(tcase, large_frames_and_replies_travel_on_a_call_back);
-    tcase_add_test(tcase, a_ticket_is_valid_once_and_for_one_lane);
-    tcase_add_test(tcase, a_peer_that_calls_back_and_falls_silent_is_given_up);
-    tcase_add_test(tcase, a_refusal_does_not_arrive_through_a_call_back);
-    tcase_add_loop_test(tcase, hostile_requests_for_calls_cause_one_call_at_a_time, 0, 3);
-    tcase_add_loop_test(tcase, another_program_at_the_address_is_a_failed_dial, 0, 3);
-    tcase_add_loop_test(tcase, a_bulk_lane_that_keeps_stalling_is_blocked_until_it_carries_large_data, 0, 2);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

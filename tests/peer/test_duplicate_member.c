@@ -4,6 +4,7 @@
 #include "peer_fixture.h"
 
 #include "src/peer/transport.h"
+#include "tests/support/test.h"
 
 #include <netinet/in.h>
 #include <sys/socket.h>
@@ -135,7 +136,9 @@ static const struct {
                { BEHIND_NAT, ELSEWHERE } };
 enum { N_PLACES = sizeof PLACES / sizeof PLACES[0] };
 
-START_TEST(a_copy_stops_and_exchanges_no_frame_with_any_member)
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 60);
+
+LOOP_TEST(a_copy_stops_and_exchanges_no_frame_with_any_member, 0, N_PLACES)
 {
     start_original(PLACES[_i].original);
     start(&copy, PLACES[_i].copy);
@@ -147,10 +150,9 @@ START_TEST(a_copy_stops_and_exchanges_no_frame_with_any_member)
     ck_assert_str_eq(member->trail, "O");
     ck_assert_str_eq(other_member->trail, "");
 }
-END_TEST
 
 /* The test plays a distant member, which has accepted the connection and has not answered yet. */
-START_TEST(the_hold_waits_longer_for_a_member_that_has_accepted_the_connection)
+TEST(the_hold_waits_longer_for_a_member_that_has_accepted_the_connection)
 {
     enum { WAIT_FOR_CONNECTION_MS = 500 };
     ck_assert_int_eq(listen(reserved, 1), 0);
@@ -164,9 +166,8 @@ START_TEST(the_hold_waits_longer_for_a_member_that_has_accepted_the_connection)
     ck_assert(other_member->frames == 0 || is_test_late);
     WAIT(other_member->frames, 1); /* a member that hangs does not prevent the start */
 }
-END_TEST
 
-START_TEST(a_copy_that_cannot_dial_stops_too)
+TEST(a_copy_that_cannot_dial_stops_too)
 {
     start_original(BEHIND_NAT);
     start(&copy, AT_THE_ADDRESS);
@@ -174,10 +175,9 @@ START_TEST(a_copy_that_cannot_dial_stops_too)
     ck_assert(tool_wait(base, is_decided, NULL, WAIT_MS));
     ck_assert_uint_eq(original.outranked, 0);
 }
-END_TEST
 
 /* The original was cut off, and the copy has taken its place in the cluster. */
-START_TEST(the_process_that_has_seen_more_of_the_log_stays)
+LOOP_TEST(the_process_that_has_seen_more_of_the_log_stays, 0, N_PLACES)
 {
     start_original(PLACES[_i].original);
     start(&copy, PLACES[_i].copy);
@@ -192,9 +192,8 @@ START_TEST(the_process_that_has_seen_more_of_the_log_stays)
         set_peer_address(member, &copy, "127.0.0.1", copy.port);
     ck_assert(tool_wait(base, is_served, &copy, WAIT_MS));
 }
-END_TEST
 
-START_TEST(a_process_that_is_still_held_never_displaces_one_that_has_acted)
+LOOP_TEST(a_process_that_is_still_held_never_displaces_one_that_has_acted, 0, N_PLACES)
 {
     start_original(PLACES[_i].original);
     original.standing.has_had_leader = true;
@@ -206,7 +205,6 @@ START_TEST(a_process_that_is_still_held_never_displaces_one_that_has_acted)
     ck_assert(tool_wait(base, is_decided, NULL, WAIT_MS));
     ck_assert_uint_eq(original.outranked, 0);
 }
-END_TEST
 
 static bool has_reached_other_member(void *arg)
 {
@@ -215,7 +213,7 @@ static bool has_reached_other_member(void *arg)
     return other_member->frames > 0;
 }
 
-START_TEST(members_that_have_chosen_differently_stop_only_one_process)
+LOOP_TEST(members_that_have_chosen_differently_stop_only_one_process, 0, 2)
 {
     start_original(BEHIND_NAT);
     start(&copy, BEHIND_NAT);
@@ -228,9 +226,8 @@ START_TEST(members_that_have_chosen_differently_stop_only_one_process)
     exchange_for(500);
     ck_assert_uint_eq(original.outranked, 0);
 }
-END_TEST
 
-START_TEST(a_process_with_another_key_is_refused_and_stops_nothing)
+TEST(a_process_with_another_key_is_refused_and_stops_nothing)
 {
     start_original(BEHIND_NAT);
     start(&copy, BEHIND_NAT);
@@ -243,11 +240,10 @@ START_TEST(a_process_with_another_key_is_refused_and_stops_nothing)
     ck_assert_uint_eq(original.outranked + copy.outranked, 0);
     ck_assert_str_eq(member->trail, "O");
 }
-END_TEST
 
 /* The test plays a proxy that keeps delivering what the dead process has sent: pings, and its claim
  * against an earlier rival. */
-START_TEST(a_restart_is_admitted_although_the_old_stream_still_delivers)
+TEST(a_restart_is_admitted_although_the_old_stream_still_delivers)
 {
     unsigned char late[2 * LENGTH_PREFIX_SIZE + CLAIM_SIZE] = { [LENGTH_PREFIX_SIZE] = CLAIM_SIZE };
     unsigned char envelope[ENVELOPE_SIZE];
@@ -275,11 +271,10 @@ START_TEST(a_restart_is_admitted_although_the_old_stream_still_delivers)
     ck_assert_uint_eq(original.refused + original.outranked, 0);
     close(old);
 }
-END_TEST
 
 /* ---- claims */
 
-START_TEST(only_a_fresh_claim_by_another_holder_of_the_key_is_proof)
+TEST(only_a_fresh_claim_by_another_holder_of_the_key_is_proof)
 {
     enum { OWN = 5 };
     const struct claim fields = { .process = 7, .started_ms = 1, .term = 2, .commit = 3, .rival = OWN };
@@ -299,9 +294,8 @@ START_TEST(only_a_fresh_claim_by_another_holder_of_the_key_is_proof)
         ck_assert_msg(!claim_proves_copy(&forged, STANDING.key, forged.rival), "bit %zu", bit);
     }
 }
-END_TEST
 
-START_TEST(of_two_claims_exactly_one_ranks_higher)
+TEST(of_two_claims_exactly_one_ranks_higher)
 {
     const struct claim descending[] = {
         { .has_acted = 1, .term = 1, .commit = 1, .started_ms = 9, .process = 9 },
@@ -315,29 +309,4 @@ START_TEST(of_two_claims_exactly_one_ranks_higher)
     for (size_t i = 0; i < N; i++)
         for (size_t k = 0; k < N; k++)
             ck_assert_int_eq(claim_outranks(&descending[i], &descending[k]), i < k);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("copies");
-    TCase *tcase = tcase_create("copies");
-    suite_add_tcase(suite, tcase);
-    tcase_add_checked_fixture(tcase, setup, teardown);
-    tcase_set_timeout(tcase, 60);
-    tcase_add_loop_test(tcase, a_copy_stops_and_exchanges_no_frame_with_any_member, 0, N_PLACES);
-    tcase_add_test(tcase, the_hold_waits_longer_for_a_member_that_has_accepted_the_connection);
-    tcase_add_test(tcase, a_copy_that_cannot_dial_stops_too);
-    tcase_add_loop_test(tcase, the_process_that_has_seen_more_of_the_log_stays, 0, N_PLACES);
-    tcase_add_loop_test(tcase, a_process_that_is_still_held_never_displaces_one_that_has_acted, 0, N_PLACES);
-    tcase_add_loop_test(tcase, members_that_have_chosen_differently_stop_only_one_process, 0, 2);
-    tcase_add_test(tcase, a_process_with_another_key_is_refused_and_stops_nothing);
-    tcase_add_test(tcase, a_restart_is_admitted_although_the_old_stream_still_delivers);
-    tcase_add_test(tcase, only_a_fresh_claim_by_another_holder_of_the_key_is_proof);
-    tcase_add_test(tcase, of_two_claims_exactly_one_ranks_higher);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -3,13 +3,16 @@
 
 #include "src/http/server_state.h"
 #include "src/peer/transport.h"
+#include "tests/support/test.h"
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
 #include <sys/socket.h>
 
-START_TEST(frames_travel_both_ways)
+TEST_SETTINGS(.set_up = peers_setup, .tear_down = peers_teardown, .timeout_s = 60);
+
+TEST(frames_travel_both_ways)
 {
     send_text(&nodes[0], &nodes[1], LANE_CONTROL, false, "a to b");
     send_text(&nodes[1], &nodes[0], LANE_BULK, false, "b to a");
@@ -18,9 +21,8 @@ START_TEST(frames_travel_both_ways)
     ck_assert_str_eq(nodes[1].last, "a to b");
     ck_assert_str_eq(nodes[0].last, "b to a");
 }
-END_TEST
 
-START_TEST(frames_of_one_event_loop_iteration_are_sent_together)
+TEST(frames_of_one_event_loop_iteration_are_sent_together)
 {
     char text[32];
     for (int i = 0; i < 100; i++) {
@@ -34,9 +36,8 @@ START_TEST(frames_of_one_event_loop_iteration_are_sent_together)
     ck_assert_uint_eq(stats_of(&nodes[1]).bodies_in, 1);
     ck_assert_uint_eq(stats_of(&nodes[1]).frames_in, 100);
 }
-END_TEST
 
-START_TEST(a_reply_may_be_immediate_or_delayed)
+TEST(a_reply_may_be_immediate_or_delayed)
 {
     for (int i = 0; i < 20; i++) {
         nodes[1].late = i % 2 == 1;
@@ -46,10 +47,9 @@ START_TEST(a_reply_may_be_immediate_or_delayed)
     ck_assert_str_eq(nodes[0].last, "!question");
     ck_assert_uint_eq(stats_of(&nodes[0]).bodies_out, 20);
 }
-END_TEST
 
 /* Otherwise thousands of clients could delay heartbeats. */
-START_TEST(peer_connections_have_the_highest_event_priority_at_both_ends)
+TEST(peer_connections_have_the_highest_event_priority_at_both_ends)
 {
     const struct connection *taken;
     uint32_t n = 0;
@@ -63,9 +63,8 @@ START_TEST(peer_connections_have_the_highest_event_priority_at_both_ends)
     }
     ck_assert_uint_eq(n, 1);
 }
-END_TEST
 
-START_TEST(control_and_bulk_traffic_do_not_block_each_other)
+TEST(control_and_bulk_traffic_do_not_block_each_other)
 {
     send_text(&nodes[0], &nodes[1], LANE_BULK, false, "parked");
     WAIT(nodes[1].frames, 1);
@@ -74,9 +73,8 @@ START_TEST(control_and_bulk_traffic_do_not_block_each_other)
     WAIT(nodes[1].frames, 2);
     ck_assert_uint_lt(clock_monotonic_ms() - start, 200);
 }
-END_TEST
 
-START_TEST(replies_are_sent_immediately)
+TEST(replies_are_sent_immediately)
 {
     uint64_t start = clock_monotonic_ms();
     for (uint32_t i = 1; i <= 10; i++) {
@@ -86,9 +84,8 @@ START_TEST(replies_are_sent_immediately)
     ck_assert_uint_lt(clock_monotonic_ms() - start, 200);
     ck_assert_uint_eq(stats_of(&nodes[0]).bodies_out, 10);
 }
-END_TEST
 
-START_TEST(a_full_queue_drops_its_oldest_frames_and_reports_it_once)
+TEST(a_full_queue_drops_its_oldest_frames_and_reports_it_once)
 {
     char text[32];
     uint16_t port = nodes[1].port;
@@ -110,9 +107,8 @@ START_TEST(a_full_queue_drops_its_oldest_frames_and_reports_it_once)
     ck_assert_str_eq(nodes[1].last, "frame 16999");
     ck_assert_uint_eq(nodes[0].unreachable[LANE_BULK], before + 1);
 }
-END_TEST
 
-START_TEST(a_queue_is_bounded_by_bytes_too)
+TEST(a_queue_is_bounded_by_bytes_too)
 {
     struct network *network = transport_network(nodes[0].transport);
     set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", 1); /* a closed port */
@@ -121,7 +117,6 @@ START_TEST(a_queue_is_bounded_by_bytes_too)
     uint64_t dropped = stats_of(&nodes[0]).frames_dropped;
     ck_assert_msg(dropped >= 24 && dropped <= 25, "%llu", (unsigned long long)dropped);
 }
-END_TEST
 
 /* Plays the part of nodes[1]. */
 static int accept_one(int listener)
@@ -146,7 +141,7 @@ static void respond_to_request(int fd, const char *head)
     ck_assert(tool_send(base, fd, response, (size_t)n + ENVELOPE_SIZE));
 }
 
-START_TEST(a_peer_that_does_not_open_a_stream_gets_no_frames)
+TEST(a_peer_that_does_not_open_a_stream_gets_no_frames)
 {
     uint16_t port;
     int listener = tool_listen(&port);
@@ -158,9 +153,8 @@ START_TEST(a_peer_that_does_not_open_a_stream_gets_no_frames)
     close(fd);
     close(listener);
 }
-END_TEST
 
-START_TEST(peer_messages_may_be_sent_in_a_plain_http_post)
+TEST(peer_messages_may_be_sent_in_a_plain_http_post)
 {
     char got[2048];
     int fd = send_raw_body("/raft/control", "?by post", &nodes[0], &nodes[1]);
@@ -170,9 +164,8 @@ START_TEST(peer_messages_may_be_sent_in_a_plain_http_post)
     WAIT(nodes[0].responses, 1); /* on the receiver's own connection */
     close(fd);
 }
-END_TEST
 
-START_TEST(a_refused_peer_receives_the_reason)
+TEST(a_refused_peer_receives_the_reason)
 {
     nodes[1].verdict = VERDICT_REFUSED;
     send_text(&nodes[0], &nodes[1], LANE_CONTROL, false, "hello");
@@ -181,9 +174,8 @@ START_TEST(a_refused_peer_receives_the_reason)
     ck_assert_uint_ge(stats_of(&nodes[0]).refused_out, 1);
     ck_assert_uint_ge(stats_of(&nodes[1]).refused_in, 1);
 }
-END_TEST
 
-START_TEST(frames_for_a_peer_that_refuses_the_handshake_count_as_unsent)
+TEST(frames_for_a_peer_that_refuses_the_handshake_count_as_unsent)
 {
     nodes[1].verdict = VERDICT_REFUSED;
     send_text(&nodes[0], &nodes[1], LANE_BULK, false, "never read");
@@ -191,9 +183,8 @@ START_TEST(frames_for_a_peer_that_refuses_the_handshake_count_as_unsent)
     WAIT(nodes[0].unsent, 1);
     ck_assert_str_eq(nodes[0].last, "never read");
 }
-END_TEST
 
-START_TEST(a_peer_that_is_not_ready_is_retried)
+TEST(a_peer_that_is_not_ready_is_retried)
 {
     nodes[1].verdict = VERDICT_LATER;
     send_text(&nodes[0], &nodes[1], LANE_CONTROL, false, "too early");
@@ -203,9 +194,8 @@ START_TEST(a_peer_that_is_not_ready_is_retried)
     send_text(&nodes[0], &nodes[1], LANE_CONTROL, false, "now");
     WAIT(nodes[1].frames, 1);
 }
-END_TEST
 
-START_TEST(a_peer_that_restarts_is_found_again)
+TEST(a_peer_that_restarts_is_found_again)
 {
     for (uint32_t round = 0; round < 5; round++) {
         uint16_t port = nodes[1].port;
@@ -226,9 +216,8 @@ START_TEST(a_peer_that_restarts_is_found_again)
         ck_assert_str_eq(nodes[1].last, "after");
     }
 }
-END_TEST
 
-START_TEST(hearing_from_a_peer_ends_the_backoff)
+TEST(hearing_from_a_peer_ends_the_backoff)
 {
     uint16_t port = nodes[1].port;
     transport_free(nodes[1].transport);
@@ -246,9 +235,8 @@ START_TEST(hearing_from_a_peer_ends_the_backoff)
     WAIT(nodes[1].frames, 1);
     ck_assert_uint_lt(clock_monotonic_ms() - start, 500);
 }
-END_TEST
 
-START_TEST(dead_peers_do_not_disturb_the_others)
+TEST(dead_peers_do_not_disturb_the_others)
 {
     uint16_t silent;
     int fd = tool_listen(&silent); /* accepts in the kernel, never answers */
@@ -265,10 +253,9 @@ START_TEST(dead_peers_do_not_disturb_the_others)
     ck_assert_uint_ge(nodes[0].unreachable[LANE_BULK], 1);
     close(fd);
 }
-END_TEST
 
 /* Frames that certainly never left may be sent elsewhere; the fate of the others is unknown. */
-START_TEST(unsent_frames_are_reported_to_the_node)
+TEST(unsent_frames_are_reported_to_the_node)
 {
     set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", 1); /* a closed port */
     send_text(&nodes[0], &nodes[1], LANE_BULK, false, "one");
@@ -296,9 +283,8 @@ START_TEST(unsent_frames_are_reported_to_the_node)
     ck_assert_str_eq(nodes[0].last, "five");
     node_open(&nodes[3], port);
 }
-END_TEST
 
-START_TEST(a_peer_that_never_responds_times_out)
+TEST(a_peer_that_never_responds_times_out)
 {
     uint16_t silent;
     int fd = tool_listen(&silent);
@@ -311,9 +297,8 @@ START_TEST(a_peer_that_never_responds_times_out)
     ck_assert_uint_eq(stats_of(&nodes[0]).connection_failures, 1);
     close(fd);
 }
-END_TEST
 
-START_TEST(a_peer_that_stops_answering_pings_times_out)
+TEST(a_peer_that_stops_answering_pings_times_out)
 {
     uint16_t port;
     int listener = tool_listen(&port);
@@ -331,7 +316,6 @@ START_TEST(a_peer_that_stops_answering_pings_times_out)
     close(fd);
     close(listener);
 }
-END_TEST
 
 static struct link_status status_of(struct node *node, const struct node *peer)
 {
@@ -342,7 +326,7 @@ static struct link_status status_of(struct node *node, const struct node *peer)
 }
 
 /* The test relays the connection, and passes on the frame so slowly that no ping gets through. */
-START_TEST(a_body_may_take_longer_than_the_timeout_while_its_bytes_arrive)
+TEST(a_body_may_take_longer_than_the_timeout_while_its_bytes_arrive)
 {
     struct network *network = transport_network(nodes[0].transport);
     char bytes[1024];
@@ -368,9 +352,8 @@ START_TEST(a_body_may_take_longer_than_the_timeout_while_its_bytes_arrive)
     close(far);
     close(listener);
 }
-END_TEST
 
-START_TEST(another_node_at_the_address_is_not_taken_for_the_peer)
+TEST(another_node_at_the_address_is_not_taken_for_the_peer)
 {
     set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", nodes[2].port);
     send_text(&nodes[0], &nodes[1], LANE_BULK, false, "?who are you");
@@ -378,9 +361,8 @@ START_TEST(another_node_at_the_address_is_not_taken_for_the_peer)
     ck_assert_uint_eq(nodes[0].responses, 0);
     ck_assert_uint_eq(stats_of(&nodes[0]).refused_in, 1);
 }
-END_TEST
 
-START_TEST(a_peer_may_change_its_address)
+TEST(a_peer_may_change_its_address)
 {
     set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", 1);
     send_text(&nodes[0], &nodes[1], LANE_BULK, false, "nobody there");
@@ -389,17 +371,15 @@ START_TEST(a_peer_may_change_its_address)
     send_text(&nodes[0], &nodes[1], LANE_BULK, false, "there");
     WAIT(nodes[1].frames, 1);
 }
-END_TEST
 
-START_TEST(names_in_the_hosts_file_are_resolved)
+TEST(names_in_the_hosts_file_are_resolved)
 {
     set_peer_address(&nodes[0], &nodes[1], "localhost", nodes[1].port);
     send_text(&nodes[0], &nodes[1], LANE_BULK, false, "?by name");
     WAIT(nodes[0].responses, 1);
 }
-END_TEST
 
-START_TEST(an_unresolvable_name_is_an_unreachable_peer)
+TEST(an_unresolvable_name_is_an_unreachable_peer)
 {
     set_peer_address(&nodes[0], &nodes[1], "no-such-host.invalid", nodes[1].port);
     send_text(&nodes[0], &nodes[1], LANE_BULK, false, "by name");
@@ -410,9 +390,8 @@ START_TEST(an_unresolvable_name_is_an_unreachable_peer)
     send_text(&nodes[0], &nodes[1], LANE_BULK, false, "?by address");
     WAIT(nodes[0].responses, 1);
 }
-END_TEST
 
-START_TEST(large_frames_arrive_intact_in_messages_within_the_size_limit)
+TEST(large_frames_arrive_intact_in_messages_within_the_size_limit)
 {
     struct network *network = transport_network(nodes[0].transport);
     for (int i = 0; i < 12; i++)
@@ -423,10 +402,9 @@ START_TEST(large_frames_arrive_intact_in_messages_within_the_size_limit)
     ck_assert_uint_eq(nodes[1].bytes, 12 * 1024 * 1024 + 4);
     ck_assert_uint_eq(stats_of(&nodes[1]).bodies_in, 13);
 }
-END_TEST
 
 /* With Nagle's algorithm, a small frame may wait 40 ms for the delayed acknowledgement of the last. */
-START_TEST(no_round_trip_waits_for_a_delayed_tcp_ack)
+TEST(no_round_trip_waits_for_a_delayed_tcp_ack)
 {
     int ends = 0;
     send_text(&nodes[0], &nodes[1], LANE_BULK, false, "?");
@@ -442,7 +420,6 @@ START_TEST(no_round_trip_waits_for_a_delayed_tcp_ack)
     }
     ck_assert_int_ge(ends, 2);
 }
-END_TEST
 
 static void ask(const char *text, char *out, size_t size)
 {
@@ -452,7 +429,7 @@ static void ask(const char *text, char *out, size_t size)
     close(fd);
 }
 
-START_TEST(clients_on_the_raft_port_get_an_explanation)
+TEST(clients_on_the_raft_port_get_an_explanation)
 {
     char got[2048];
     ask("GET /kv/a HTTP/1.1\r\nHost: a\r\n\r\n", got, sizeof got);
@@ -475,7 +452,6 @@ START_TEST(clients_on_the_raft_port_get_an_explanation)
     close(fd);
     ck_assert_uint_eq(nodes[0].frames, 0);
 }
-END_TEST
 
 /* Replays a captured body. */
 static int captured_body(const char *text, struct node *from, struct node *to, char *got, size_t size)
@@ -485,7 +461,7 @@ static int captured_body(const char *text, struct node *from, struct node *to, c
     return fd;
 }
 
-START_TEST(replayed_request_gets_no_reply)
+TEST(replayed_request_gets_no_reply)
 {
     char got[2048];
     int fds[10];
@@ -504,9 +480,8 @@ START_TEST(replayed_request_gets_no_reply)
         close(fds[i]);
     ck_assert_str_eq(nodes[0].last, "!question");
 }
-END_TEST
 
-START_TEST(a_peer_connects_although_others_fill_the_connection_limit)
+TEST(a_peer_connects_although_others_fill_the_connection_limit)
 {
     enum { CROWD = 300 };
     static int fds[CROWD];
@@ -517,9 +492,8 @@ START_TEST(a_peer_connects_although_others_fill_the_connection_limit)
     for (int i = 0; i < CROWD; i++)
         close(fds[i]);
 }
-END_TEST
 
-START_TEST(a_busy_address_is_reported_at_creation)
+TEST(a_busy_address_is_reported_at_creation)
 {
     struct transport_config config = { .cluster = 7, .self = 1, .connect_timeout_ms = 1,
                                        .response_timeout_ms = 1 };
@@ -531,9 +505,8 @@ START_TEST(a_busy_address_is_reported_at_creation)
     ck_assert_int_eq(transport_new(base, &config, "nonsense", &transport, message), ERR_IO);
     ck_assert_ptr_nonnull(strstr(message, "host:port"));
 }
-END_TEST
 
-START_TEST(before_the_start_nothing_is_delivered_and_nothing_is_lost)
+TEST(before_the_start_nothing_is_delivered_and_nothing_is_lost)
 {
     struct node early = { .id = 200 };
     node_open(&early, 0);
@@ -548,50 +521,4 @@ START_TEST(before_the_start_nothing_is_delivered_and_nothing_is_lost)
     WAIT(nodes[0].frames, 1);
     transport_free(early.transport);
     event_free(early.timer);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("transport");
-    TCase *tcase = tcase_create("links");
-    suite_add_tcase(suite, tcase);
-    tcase_add_checked_fixture(tcase, peers_setup, peers_teardown);
-    tcase_set_timeout(tcase, 60);
-    tcase_add_test(tcase, frames_travel_both_ways);
-    tcase_add_test(tcase, frames_of_one_event_loop_iteration_are_sent_together);
-    tcase_add_test(tcase, a_reply_may_be_immediate_or_delayed);
-    tcase_add_test(tcase, peer_connections_have_the_highest_event_priority_at_both_ends);
-    tcase_add_test(tcase, control_and_bulk_traffic_do_not_block_each_other);
-    tcase_add_test(tcase, replies_are_sent_immediately);
-    tcase_add_test(tcase, a_full_queue_drops_its_oldest_frames_and_reports_it_once);
-    tcase_add_test(tcase, a_queue_is_bounded_by_bytes_too);
-    tcase_add_test(tcase, a_peer_that_does_not_open_a_stream_gets_no_frames);
-    tcase_add_test(tcase, peer_messages_may_be_sent_in_a_plain_http_post);
-    tcase_add_test(tcase, a_refused_peer_receives_the_reason);
-    tcase_add_test(tcase, frames_for_a_peer_that_refuses_the_handshake_count_as_unsent);
-    tcase_add_test(tcase, a_peer_that_is_not_ready_is_retried);
-    tcase_add_test(tcase, a_peer_that_restarts_is_found_again);
-    tcase_add_test(tcase, hearing_from_a_peer_ends_the_backoff);
-    tcase_add_test(tcase, dead_peers_do_not_disturb_the_others);
-    tcase_add_test(tcase, unsent_frames_are_reported_to_the_node);
-    tcase_add_test(tcase, a_peer_that_never_responds_times_out);
-    tcase_add_test(tcase, a_peer_that_stops_answering_pings_times_out);
-    tcase_add_test(tcase, a_body_may_take_longer_than_the_timeout_while_its_bytes_arrive);
-    tcase_add_test(tcase, another_node_at_the_address_is_not_taken_for_the_peer);
-    tcase_add_test(tcase, a_peer_may_change_its_address);
-    tcase_add_test(tcase, names_in_the_hosts_file_are_resolved);
-    tcase_add_test(tcase, an_unresolvable_name_is_an_unreachable_peer);
-    tcase_add_test(tcase, large_frames_arrive_intact_in_messages_within_the_size_limit);
-    tcase_add_test(tcase, no_round_trip_waits_for_a_delayed_tcp_ack);
-    tcase_add_test(tcase, clients_on_the_raft_port_get_an_explanation);
-    tcase_add_test(tcase, replayed_request_gets_no_reply);
-    tcase_add_test(tcase, a_peer_connects_although_others_fill_the_connection_limit);
-    tcase_add_test(tcase, a_busy_address_is_reported_at_creation);
-    tcase_add_test(tcase, before_the_start_nothing_is_delivered_and_nothing_is_lost);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -2,6 +2,7 @@
  * order. */
 #include "delay_proxy.h"
 #include "peer_fixture.h"
+#include "tests/support/test.h"
 
 enum { DELAY_MS = 10, FRAMES = 8, EVERY_MS = 10 };
 
@@ -44,14 +45,15 @@ static void connect_peers(void)
     WAIT(nodes[1].frames, 1);
 }
 
-START_TEST(peer_messages_are_pipelined_on_a_slow_link)
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 30);
+
+TEST(peer_messages_are_pipelined_on_a_slow_link)
 {
     connect_peers();
     ck_assert_uint_eq(send_in_sequence(), FRAMES);
 }
-END_TEST
 
-START_TEST(frames_are_batched_during_the_send_delay)
+TEST(frames_are_batched_during_the_send_delay)
 {
     connect_peers();
     struct network *network = transport_network(nodes[0].transport);
@@ -65,9 +67,8 @@ START_TEST(frames_are_batched_during_the_send_delay)
     WAIT(nodes[1].frames, FRAMES + 2);
     ck_assert_uint_lt(clock_monotonic_ms() - start, 10000);
 }
-END_TEST
 
-START_TEST(a_high_latency_peer_is_reconnected_after_a_restart)
+TEST(a_high_latency_peer_is_reconnected_after_a_restart)
 {
     connect_peers();
     send_in_sequence();
@@ -76,22 +77,4 @@ START_TEST(a_high_latency_peer_is_reconnected_after_a_restart)
     delay = delay_new(base, nodes[1].port, DELAY_MS);
     connect_peers();
     send_in_sequence();
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("transport_far");
-    TCase *far = tcase_create("far");
-    tcase_add_checked_fixture(far, setup, teardown);
-    tcase_set_timeout(far, 30);
-    tcase_add_test(far, peer_messages_are_pipelined_on_a_slow_link);
-    tcase_add_test(far, frames_are_batched_during_the_send_delay);
-    tcase_add_test(far, a_high_latency_peer_is_reconnected_after_a_restart);
-    suite_add_tcase(suite, far);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
 }

@@ -367,17 +367,3 @@ uint32_t fixture_count(const struct fixture *f, enum raft_msg_type type)
         n += f->u.msgs[i].type == type;
     return n;
 }
-
-int fixture_main(const char *name, const struct TTest *const *tests, uint32_t n)
-{
-    Suite *suite = suite_create(name);
-    TCase *tc = tcase_create(name);
-    for (uint32_t i = 0; i < n; i++)
-        tcase_add_test(tc, tests[i]);
-    suite_add_tcase(suite, tc);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
-}

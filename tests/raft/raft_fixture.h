@@ -100,7 +100,4 @@ struct raft_progress fixture_progress(const struct fixture *f, raft_id id); /* i
 const struct raft_msg *fixture_sent(const struct fixture *f, enum raft_msg_type type, raft_id to);
 uint32_t fixture_count(const struct fixture *f, enum raft_msg_type type);
 
-/* Runs the cases; to be returned from main. */
-int fixture_main(const char *name, const struct TTest *const *tests, uint32_t n);
-
 #endif

@@ -1,6 +1,7 @@
 /* test_figure2.c - one test for each sentence of Figure 2 of the paper ("A condensed summary of
  * the Raft consensus algorithm").  The sentence stands above its test. */
 #include "raft_fixture.h"
+#include "tests/support/test.h"
 
 #include <stdlib.h>
 
@@ -16,7 +17,7 @@ static void setup(raft_term term, raft_id vote, raft_index commit, struct terms 
 
 /* ---- State: persistent state on all servers
  * "(Updated on stable storage before responding to RPCs)" */
-START_TEST(state_is_persisted_before_a_reply_is_sent)
+TEST(state_is_persisted_before_a_reply_is_sent)
 {
     setup(1, 0, 0, TERMS(1));
     fixture_vote(&f, 2, 2, 1, 1);
@@ -41,11 +42,10 @@ START_TEST(state_is_persisted_before_a_reply_is_sent)
     ck_assert_uint_eq(SENT(RAFT_HEARTBEAT_REPLY, 2)->after, vote_ticket);
     fixture_fini(&f);
 }
-END_TEST
 
 /* "currentTerm: latest term server has seen (initialized to 0 on first boot, increases
  * monotonically)" */
-START_TEST(the_term_begins_at_0_and_only_rises)
+TEST(the_term_begins_at_0_and_only_rises)
 {
     setup(0, 0, 0, NO_TERMS);
     fixture_tick(&f, 0);
@@ -59,10 +59,9 @@ START_TEST(the_term_begins_at_0_and_only_rises)
     ck_assert_uint_eq(f.u.term, 4);
     fixture_fini(&f);
 }
-END_TEST
 
 /* "votedFor: candidateId that received vote in current term (or null if none)" */
-START_TEST(a_new_term_clears_the_vote)
+TEST(a_new_term_clears_the_vote)
 {
     setup(1, 0, 0, TERMS(1));
     fixture_vote(&f, 2, 2, 1, 1);
@@ -74,10 +73,9 @@ START_TEST(a_new_term_clears_the_vote)
     ck_assert_uint_eq(f.u.what & RAFT_SAVE_VOTE, RAFT_SAVE_VOTE);
     fixture_fini(&f);
 }
-END_TEST
 
 /* the same, for a candidate that steps down for the leader of its term */
-START_TEST(a_candidate_that_steps_down_keeps_its_vote)
+TEST(a_candidate_that_steps_down_keeps_its_vote)
 {
     setup(1, 0, 0, TERMS(1));
     fixture_become_candidate(&f);
@@ -89,11 +87,10 @@ START_TEST(a_candidate_that_steps_down_keeps_its_vote)
     ck_assert(!SENT(RAFT_VOTE_REPLY, 3)->vote_reply.granted);
     fixture_fini(&f);
 }
-END_TEST
 
 /* "log[]: ... each entry contains command for state machine, and term when entry was received by
  * leader (first index is 1)" */
-START_TEST(the_log_begins_at_1_and_remembers_terms)
+TEST(the_log_begins_at_1_and_remembers_terms)
 {
     setup(0, 0, 0, NO_TERMS);
     ck_assert_uint_eq(raft_first_index(f.raft), 1);
@@ -107,11 +104,10 @@ START_TEST(the_log_begins_at_1_and_remembers_terms)
     ck_assert_uint_eq(raft_term_at(f.raft, 4), 0);
     fixture_fini(&f);
 }
-END_TEST
 
 /* "commitIndex: index of highest log entry known to be committed (initialized to 0, increases
  * monotonically)" */
-START_TEST(the_commit_index_only_rises)
+TEST(the_commit_index_only_rises)
 {
     setup(1, 0, 0, TERMS(1, 1, 1));
     fixture_tick(&f, 0);
@@ -126,12 +122,11 @@ START_TEST(the_commit_index_only_rises)
     ck_assert_uint_eq(f.u.commit, 3);
     fixture_fini(&f);
 }
-END_TEST
 
 /* "nextIndex[]: for each server, index of the next log entry to send to that server (initialized
  * to leader last log index + 1)" and "matchIndex[]: ... (initialized to 0, increases
  * monotonically)", both "(Reinitialized after election)" */
-START_TEST(a_new_leader_resets_follower_progress)
+TEST(a_new_leader_resets_follower_progress)
 {
     setup(1, 0, 0, TERMS(1, 1, 1));
     fixture_become_leader(&f);
@@ -159,11 +154,10 @@ START_TEST(a_new_leader_resets_follower_progress)
     ck_assert_uint_eq(progress[1].next, 5);
     fixture_fini(&f);
 }
-END_TEST
 
 /* ---- AppendEntries RPC, Receiver implementation
  * 1. "Reply false if term < currentTerm" */
-START_TEST(append_entries_rejects_a_stale_term)
+TEST(append_entries_rejects_a_stale_term)
 {
     setup(3, 0, 0, TERMS(1, 2));
     ck_assert_int_eq(fixture_append(&f, 2, 2, 2, 2, TERMS(2), 2), RAFT_OK);
@@ -175,11 +169,10 @@ START_TEST(append_entries_rejects_a_stale_term)
     ck_assert_uint_eq(f.u.leader, 0);
     fixture_fini(&f);
 }
-END_TEST
 
 /* 2. "Reply false if log doesn't contain an entry at prevLogIndex whose term matches
  * prevLogTerm" */
-START_TEST(append_entries_rejects_a_mismatched_previous_entry)
+TEST(append_entries_rejects_a_mismatched_previous_entry)
 {
     setup(3, 0, 0, TERMS(1, 1, 2));
     fixture_append(&f, 2, 3, 5, 3, TERMS(3), 5); /* no entry 5 */
@@ -199,11 +192,10 @@ START_TEST(append_entries_rejects_a_mismatched_previous_entry)
     ck_assert_uint_eq(f.u.commit, 0);
     fixture_fini(&f);
 }
-END_TEST
 
 /* 3. "If an existing entry conflicts with a new one (same index but different terms), delete the
  * existing entry and all that follow it" */
-START_TEST(append_entries_truncates_the_log_at_a_conflict)
+TEST(append_entries_truncates_the_log_at_a_conflict)
 {
     setup(3, 0, 0, TERMS(1, 1, 2, 2, 2));
     fixture_append(&f, 2, 3, 1, 1, TERMS(1, 3), 0);
@@ -216,10 +208,9 @@ START_TEST(append_entries_truncates_the_log_at_a_conflict)
     ck_assert_uint_eq(f.traced[RAFT_TRACE_TRUNCATE], 1);
     fixture_fini(&f);
 }
-END_TEST
 
 /* the same, the other way round: without a conflict nothing is erased */
-START_TEST(append_entries_keeps_matching_entries)
+TEST(append_entries_keeps_matching_entries)
 {
     setup(2, 0, 0, TERMS(1, 1, 2, 2, 2));
     fixture_append(&f, 2, 2, 1, 1, TERMS(1, 2), 0); /* old or repeated, B19 */
@@ -232,11 +223,10 @@ START_TEST(append_entries_keeps_matching_entries)
     ck_assert_uint_eq(SENT(RAFT_APPEND_REPLY, 2)->append_reply.match, 0);
     fixture_fini(&f);
 }
-END_TEST
 
 /* and below the commit index nothing is ever erased: a server that asks for that cannot be the
  * leader */
-START_TEST(append_entries_never_truncates_committed_entries)
+TEST(append_entries_never_truncates_committed_entries)
 {
     setup(2, 0, 4, TERMS(1, 1, 2, 2, 2));
     ck_assert_int_eq(fixture_append(&f, 2, 3, 2, 1, TERMS(3), 0), RAFT_OK);
@@ -252,10 +242,9 @@ START_TEST(append_entries_never_truncates_committed_entries)
     ck_assert_uint_eq(f.u.commit, 4);
     fixture_fini(&f);
 }
-END_TEST
 
 /* 4. "Append any new entries not already in the log" */
-START_TEST(append_entries_adds_only_new_entries)
+TEST(append_entries_adds_only_new_entries)
 {
     setup(2, 0, 0, TERMS(1, 1));
     fixture_append(&f, 2, 2, 1, 1, TERMS(1, 2, 2), 0);
@@ -268,11 +257,10 @@ START_TEST(append_entries_adds_only_new_entries)
     ck_assert_uint_eq(reply->append_reply.match, 4);
     fixture_fini(&f);
 }
-END_TEST
 
 /* 5. "If leaderCommit > commitIndex, set commitIndex = min(leaderCommit, index of last new
  * entry)" */
-START_TEST(append_entries_commits_up_to_the_last_new_entry)
+TEST(append_entries_commits_up_to_the_last_new_entry)
 {
     setup(2, 0, 0, TERMS(1, 1, 1, 1));
     fixture_append(&f, 2, 2, 1, 1, TERMS(1), 4); /* 3 and 4 may be another leader's, B22 */
@@ -281,11 +269,10 @@ START_TEST(append_entries_commits_up_to_the_last_new_entry)
     ck_assert_uint_eq(f.u.commit, 3);
     fixture_fini(&f);
 }
-END_TEST
 
 /* ---- RequestVote RPC, Receiver implementation
  * 1. "Reply false if term < currentTerm" */
-START_TEST(request_vote_rejects_a_stale_term)
+TEST(request_vote_rejects_a_stale_term)
 {
     setup(3, 0, 0, TERMS(1));
     fixture_vote(&f, 2, 2, 9, 1);
@@ -295,11 +282,10 @@ START_TEST(request_vote_rejects_a_stale_term)
     ck_assert_uint_eq(f.u.vote, 0);
     fixture_fini(&f);
 }
-END_TEST
 
 /* 2. "If votedFor is null or candidateId, and candidate's log is at least as up-to-date as
  * receiver's log, grant vote" */
-START_TEST(request_vote_is_granted_to_one_candidate_per_term)
+TEST(request_vote_is_granted_to_one_candidate_per_term)
 {
     setup(1, 0, 0, TERMS(1));
     fixture_vote(&f, 2, 2, 1, 1);
@@ -317,12 +303,11 @@ START_TEST(request_vote_is_granted_to_one_candidate_per_term)
     ck_assert(!SENT(RAFT_VOTE_REPLY, 2)->vote_reply.granted);
     fixture_fini(&f);
 }
-END_TEST
 
 /* the same; §5.4.1: "If the logs have last entries with different terms, then the log with the
  * later term is more up-to-date. If the logs end with the same term, then whichever log is longer
  * is more up-to-date." */
-START_TEST(request_vote_requires_an_up_to_date_log)
+TEST(request_vote_requires_an_up_to_date_log)
 {
     const struct {
         raft_index last;
@@ -339,11 +324,10 @@ START_TEST(request_vote_requires_an_up_to_date_log)
         fixture_fini(&f);
     }
 }
-END_TEST
 
 /* ---- Rules for Servers, All Servers "If commitIndex > lastApplied: increment lastApplied, apply
  * log[lastApplied]" (the driver applies; the core reports up to where, each entry once) */
-START_TEST(all_servers_apply_committed_entries)
+TEST(all_servers_apply_committed_entries)
 {
     setup(1, 0, 1, TERMS(1, 1, 1));
     fixture_append(&f, 2, 1, 3, 1, NO_TERMS, 2);
@@ -353,11 +337,10 @@ START_TEST(all_servers_apply_committed_entries)
     ck_assert_uint_eq(f.u.what & RAFT_COMMITTED, 0);
     fixture_fini(&f);
 }
-END_TEST
 
 /* "If RPC request or response contains term T > currentTerm: set currentTerm = T, convert to
  * follower" */
-START_TEST(all_servers_follow_a_higher_term)
+TEST(all_servers_follow_a_higher_term)
 {
     for (uint32_t what = 0; what < 5; what++) {
         setup(1, 0, 0, TERMS(1));
@@ -375,11 +358,10 @@ START_TEST(all_servers_follow_a_higher_term)
         fixture_fini(&f);
     }
 }
-END_TEST
 
 /* ---- Followers
  * "Respond to RPCs from candidates and leaders" */
-START_TEST(followers_respond_to_candidates_and_leaders)
+TEST(followers_respond_to_candidates_and_leaders)
 {
     setup(1, 0, 0, TERMS(1));
     fixture_vote(&f, 2, 1, 0, 0);
@@ -391,11 +373,10 @@ START_TEST(followers_respond_to_candidates_and_leaders)
     ck_assert_uint_eq(f.u.n_msgs, 1);
     fixture_fini(&f);
 }
-END_TEST
 
 /* "If election timeout elapses without receiving AppendEntries RPC from current leader ...:
  * convert to candidate" */
-START_TEST(followers_campaign_when_the_leader_is_silent)
+TEST(followers_campaign_when_the_leader_is_silent)
 {
     setup(1, 0, 0, TERMS(1));
     for (uint32_t i = 0; i < 10; i++) { /* each message from the leader resets the timer */
@@ -415,10 +396,9 @@ START_TEST(followers_campaign_when_the_leader_is_silent)
     ck_assert_uint_eq(f.u.leader, 0);
     fixture_fini(&f);
 }
-END_TEST
 
 /* "... or granting vote to candidate" */
-START_TEST(granting_a_vote_resets_the_election_timer)
+TEST(granting_a_vote_resets_the_election_timer)
 {
     setup(1, 0, 0, TERMS(1));
     fixture_tick(&f, 99);
@@ -431,12 +411,11 @@ START_TEST(granting_a_vote_resets_the_election_timer)
     ck_assert_uint_eq(f.u.deadline, deadline);
     fixture_fini(&f);
 }
-END_TEST
 
 /* ---- Candidates (§5.2)
  * "On conversion to candidate, start election: Increment currentTerm, vote for self, reset
  * election timer, send RequestVote RPCs to all other servers" */
-START_TEST(candidates_start_an_election)
+TEST(candidates_start_an_election)
 {
     setup(4, 3, 0, TERMS(1, 4));
     fixture_become_candidate(&f);
@@ -456,10 +435,9 @@ START_TEST(candidates_start_an_election)
     ck_assert_uint_eq(fixture_count(&f, RAFT_VOTE), 2);
     fixture_fini(&f);
 }
-END_TEST
 
 /* "If votes received from majority of servers: become leader" */
-START_TEST(candidates_win_with_a_majority)
+TEST(candidates_win_with_a_majority)
 {
     fixture_init(&f, 5, 1);
     fixture_boot(&f, 1, 0, 0, TERMS(1));
@@ -476,10 +454,9 @@ START_TEST(candidates_win_with_a_majority)
     ck_assert_uint_eq(f.u.leader, FIXTURE_SELF);
     fixture_fini(&f);
 }
-END_TEST
 
 /* the same; its own vote counts only when it is durable (B1) */
-START_TEST(candidates_wait_for_their_own_vote)
+TEST(candidates_wait_for_their_own_vote)
 {
     setup(1, 0, 0, TERMS(1));
     fixture_become_candidate(&f);
@@ -490,10 +467,9 @@ START_TEST(candidates_wait_for_their_own_vote)
     ck_assert_int_eq(f.u.role, RAFT_LEADER);
     fixture_fini(&f);
 }
-END_TEST
 
 /* "If AppendEntries RPC received from new leader: convert to follower" */
-START_TEST(candidates_step_down_for_a_leader)
+TEST(candidates_step_down_for_a_leader)
 {
     setup(1, 0, 0, TERMS(1));
     fixture_become_candidate(&f);
@@ -506,10 +482,9 @@ START_TEST(candidates_step_down_for_a_leader)
     ck_assert_int_eq(f.u.role, RAFT_FOLLOWER);
     fixture_fini(&f);
 }
-END_TEST
 
 /* "If election timeout elapses: start new election" */
-START_TEST(candidates_start_a_new_election_after_a_timeout)
+TEST(candidates_start_a_new_election_after_a_timeout)
 {
     setup(1, 0, 0, TERMS(1));
     fixture_become_candidate(&f);
@@ -523,12 +498,11 @@ START_TEST(candidates_start_a_new_election_after_a_timeout)
     ck_assert_int_eq(f.u.role, RAFT_CANDIDATE);
     fixture_fini(&f);
 }
-END_TEST
 
 /* ---- Leaders
  * "Upon election: send initial empty AppendEntries RPCs (heartbeat) to each server"; §8: "a
  * leader ... commit[s] a blank no-op entry into the log at the start of its term" */
-START_TEST(leaders_begin_with_a_noop)
+TEST(leaders_begin_with_a_noop)
 {
     setup(1, 0, 0, TERMS(1));
     fixture_become_leader(&f);
@@ -544,10 +518,9 @@ START_TEST(leaders_begin_with_a_noop)
     ck_assert_uint_eq(SENT(RAFT_APPEND_REPLY, FIXTURE_SELF)->after, f.u.ticket);
     fixture_fini(&f);
 }
-END_TEST
 
 /* Not in the paper: a later no-op shows which members can store entries. */
-START_TEST(a_proposed_noop_is_stored_and_committed_like_any_entry)
+TEST(a_proposed_noop_is_stored_and_committed_like_any_entry)
 {
     static const enum raft_kind noop = RAFT_NOOP;
     struct raft_event event = { .type = RAFT_PROPOSE, .propose = { &noop, 1 } };
@@ -565,10 +538,9 @@ START_TEST(a_proposed_noop_is_stored_and_committed_like_any_entry)
     ck_assert_int_eq(fixture_step(&f, event), RAFT_NOT_LEADER);
     fixture_fini(&f);
 }
-END_TEST
 
 /* "repeat during idle periods to prevent election timeouts" */
-START_TEST(leaders_repeat_heartbeats)
+TEST(leaders_repeat_heartbeats)
 {
     setup(1, 0, 0, TERMS(1));
     fixture_become_leader(&f);
@@ -581,11 +553,10 @@ START_TEST(leaders_repeat_heartbeats)
     }
     fixture_fini(&f);
 }
-END_TEST
 
 /* "If command received from client: append entry to local log, respond after entry applied to
  * state machine" */
-START_TEST(leaders_append_proposals)
+TEST(leaders_append_proposals)
 {
     setup(1, 0, 0, TERMS(1));
     ck_assert_int_eq(fixture_propose(&f, 1), RAFT_NOT_LEADER);
@@ -599,11 +570,10 @@ START_TEST(leaders_append_proposals)
     ck_assert_uint_eq(f.u.commit, 0);
     fixture_fini(&f);
 }
-END_TEST
 
 /* "If last log index >= nextIndex for a follower: send AppendEntries RPC with log entries starting
  * at nextIndex" */
-START_TEST(leaders_send_entries_from_next_index)
+TEST(leaders_send_entries_from_next_index)
 {
     setup(1, 0, 0, TERMS(1));
     fixture_become_leader(&f);
@@ -618,10 +588,9 @@ START_TEST(leaders_send_entries_from_next_index)
     ck_assert_uint_eq(SENT(RAFT_APPEND, 2)->append.prev, 5);
     fixture_fini(&f);
 }
-END_TEST
 
 /* "If successful: update nextIndex and matchIndex for follower" */
-START_TEST(leaders_advance_match_index_on_success)
+TEST(leaders_advance_match_index_on_success)
 {
     setup(1, 0, 0, TERMS(1));
     fixture_become_leader(&f);
@@ -633,10 +602,9 @@ START_TEST(leaders_advance_match_index_on_success)
     ck_assert(!progress[1].probing);
     fixture_fini(&f);
 }
-END_TEST
 
 /* "If AppendEntries fails because of log inconsistency: decrement nextIndex and retry" */
-START_TEST(leaders_decrement_next_index_and_retry)
+TEST(leaders_decrement_next_index_and_retry)
 {
     setup(4, 0, 0, TERMS(1, 1, 4, 4));
     fixture_become_leader(&f); /* term 5, entry 5 */
@@ -648,11 +616,10 @@ START_TEST(leaders_decrement_next_index_and_retry)
     ck_assert_uint_eq(msg->append.n, 3);
     fixture_fini(&f);
 }
-END_TEST
 
 /* "If there exists an N such that N > commitIndex, a majority of matchIndex[i] >= N, and log[N].term
  * == currentTerm: set commitIndex = N" */
-START_TEST(leaders_commit_entries_stored_on_a_majority)
+TEST(leaders_commit_entries_stored_on_a_majority)
 {
     fixture_init(&f, 5, 1);
     fixture_boot(&f, 1, 0, 0, TERMS(1));
@@ -665,10 +632,9 @@ START_TEST(leaders_commit_entries_stored_on_a_majority)
     ck_assert_uint_eq(f.u.commit, 2);
     fixture_fini(&f);
 }
-END_TEST
 
 /* the same, "log[N].term == currentTerm": Figure 8, B14 */
-START_TEST(leaders_count_only_entries_of_their_term)
+TEST(leaders_count_only_entries_of_their_term)
 {
     fixture_init(&f, 5, 0);
     fixture_boot(&f, 3, 0, 0, TERMS(1, 2)); /* S1 in (c): entry 2 is of term 2 */
@@ -682,48 +648,4 @@ START_TEST(leaders_count_only_entries_of_their_term)
     fixture_accept(&f, 3, 3);
     ck_assert_uint_eq(f.u.commit, 3); /* (e): and with it all before it */
     fixture_fini(&f);
-}
-END_TEST
-
-int main(void)
-{
-    const TTest *tests[] = {
-        state_is_persisted_before_a_reply_is_sent,
-        the_term_begins_at_0_and_only_rises,
-        a_new_term_clears_the_vote,
-        a_candidate_that_steps_down_keeps_its_vote,
-        the_log_begins_at_1_and_remembers_terms,
-        the_commit_index_only_rises,
-        a_new_leader_resets_follower_progress,
-        append_entries_rejects_a_stale_term,
-        append_entries_rejects_a_mismatched_previous_entry,
-        append_entries_truncates_the_log_at_a_conflict,
-        append_entries_keeps_matching_entries,
-        append_entries_never_truncates_committed_entries,
-        append_entries_adds_only_new_entries,
-        append_entries_commits_up_to_the_last_new_entry,
-        request_vote_rejects_a_stale_term,
-        request_vote_is_granted_to_one_candidate_per_term,
-        request_vote_requires_an_up_to_date_log,
-        all_servers_apply_committed_entries,
-        all_servers_follow_a_higher_term,
-        followers_respond_to_candidates_and_leaders,
-        followers_campaign_when_the_leader_is_silent,
-        granting_a_vote_resets_the_election_timer,
-        candidates_start_an_election,
-        candidates_win_with_a_majority,
-        candidates_wait_for_their_own_vote,
-        candidates_step_down_for_a_leader,
-        candidates_start_a_new_election_after_a_timeout,
-        leaders_begin_with_a_noop,
-        a_proposed_noop_is_stored_and_committed_like_any_entry,
-        leaders_repeat_heartbeats,
-        leaders_append_proposals,
-        leaders_send_entries_from_next_index,
-        leaders_advance_match_index_on_success,
-        leaders_decrement_next_index_and_retry,
-        leaders_commit_entries_stored_on_a_majority,
-        leaders_count_only_entries_of_their_term,
-    };
-    return fixture_main("raft, figure 2", tests, sizeof tests / sizeof tests[0]);
 }

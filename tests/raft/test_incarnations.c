@@ -2,6 +2,7 @@
  * their incarnations, and replies from any other incarnation are ignored (B37).  The paper and the
  * thesis assume that disks are never lost. */
 #include "tests/raft/raft_fixture.h"
+#include "tests/support/test.h"
 
 #include <stdlib.h>
 
@@ -46,7 +47,7 @@ static void lead(void)
     fixture_persist(&f);
 }
 
-START_TEST(the_first_leader_needs_every_vote)
+TEST(the_first_leader_needs_every_vote)
 {
     begin(3);
     fixture_become_candidate(&f);
@@ -57,9 +58,8 @@ START_TEST(the_first_leader_needs_every_vote)
     ck_assert_int_eq(f.u.role, RAFT_LEADER);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(the_first_entry_records_each_members_data_directory_id)
+TEST(the_first_entry_records_each_members_data_directory_id)
 {
     begin(3);
     fixture_become_candidate(&f);
@@ -74,9 +74,8 @@ START_TEST(the_first_entry_records_each_members_data_directory_id)
         ck_assert_uint_eq(members->at[i].incarnation, INCARNATION + i + 1);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(replies_from_a_recreated_data_directory_are_ignored)
+TEST(replies_from_a_recreated_data_directory_are_ignored)
 {
     lead();
     accept(2, OTHER + 2, 1);
@@ -86,9 +85,8 @@ START_TEST(replies_from_a_recreated_data_directory_are_ignored)
     ck_assert_uint_eq(f.u.commit, 1);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(a_server_that_lost_its_disk_never_campaigns)
+TEST(a_server_that_lost_its_disk_never_campaigns)
 {
     fixture_init(&f, 3, 0);
     for (uint32_t i = 0; i < 3; i++)
@@ -100,10 +98,9 @@ START_TEST(a_server_that_lost_its_disk_never_campaigns)
     ck_assert_uint_eq(f.u.n_msgs, 0);
     fixture_fini(&f);
 }
-END_TEST
 
 /* The candidate may have led this very term, and have lost its disk since. */
-START_TEST(a_vote_is_not_repeated_during_bootstrap)
+TEST(a_vote_is_not_repeated_during_bootstrap)
 {
     begin(3);
     fixture_vote(&f, 2, 1, 0, 0);
@@ -114,9 +111,8 @@ START_TEST(a_vote_is_not_repeated_during_bootstrap)
     ck_assert(fixture_sent(&f, RAFT_VOTE_REPLY, 2)->vote_reply.granted);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(a_vote_counts_only_for_the_data_directory_that_requested_it)
+TEST(a_vote_counts_only_for_the_data_directory_that_requested_it)
 {
     begin(2);
     struct raft_msg msg = { .type = RAFT_VOTE, .from = 2, .incarnation = INCARNATION + 2, .term = 1 };
@@ -135,9 +131,8 @@ START_TEST(a_vote_counts_only_for_the_data_directory_that_requested_it)
     ck_assert_int_eq(f.u.role, RAFT_LEADER);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(a_new_voter_must_have_replied_first)
+TEST(a_new_voter_must_have_replied_first)
 {
     lead();
     accept(2, INCARNATION + 2, 1);
@@ -155,9 +150,8 @@ START_TEST(a_new_voter_must_have_replied_first)
     ck_assert_uint_eq(raft_members(f.raft, NULL, NULL)->at[3].incarnation, INCARNATION + 4);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(the_cluster_version_rises_in_one_entry_and_never_falls)
+TEST(the_cluster_version_rises_in_one_entry_and_never_falls)
 {
     lead();
     accept(2, INCARNATION + 2, 1);
@@ -173,9 +167,8 @@ START_TEST(the_cluster_version_rises_in_one_entry_and_never_falls)
     ck_assert_int_eq(fixture_step(&f, event), RAFT_INVALID);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(progress_is_reset_for_a_learner_with_a_new_disk)
+TEST(progress_is_reset_for_a_learner_with_a_new_disk)
 {
     lead();
     accept(2, INCARNATION + 2, 1);
@@ -189,21 +182,4 @@ START_TEST(progress_is_reset_for_a_learner_with_a_new_disk)
     fixture_recv(&f, msg, NO_TERMS);
     ck_assert_uint_eq(fixture_progress(&f, 4).match, 0);
     fixture_fini(&f);
-}
-END_TEST
-
-int main(void)
-{
-    const struct TTest *const tests[] = {
-        the_first_leader_needs_every_vote,
-        the_first_entry_records_each_members_data_directory_id,
-        replies_from_a_recreated_data_directory_are_ignored,
-        a_server_that_lost_its_disk_never_campaigns,
-        a_vote_is_not_repeated_during_bootstrap,
-        a_vote_counts_only_for_the_data_directory_that_requested_it,
-        a_new_voter_must_have_replied_first,
-        the_cluster_version_rises_in_one_entry_and_never_falls,
-        progress_is_reset_for_a_learner_with_a_new_disk
-    };
-    return fixture_main("raft, identity", tests, sizeof tests / sizeof tests[0]);
 }

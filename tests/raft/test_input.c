@@ -1,6 +1,7 @@
 /* test_input.c - what comes from the network is refused if it cannot be, changes nothing
  * then, and never ends the process; what is near the end of the numbers does not wrap. */
 #include "tests/raft/raft_fixture.h"
+#include "tests/support/test.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -56,7 +57,7 @@ static void must_contradict(struct raft_msg msg, struct terms entries, raft_inde
     ck_assert_int_eq(f.u.contradiction.committed, committed);
 }
 
-START_TEST(misaddressed_messages_are_refused)
+TEST(misaddressed_messages_are_refused)
 {
     setup();
     struct raft_msg msg = append(2, 4, 3, 4, 0, 0);
@@ -78,9 +79,8 @@ START_TEST(misaddressed_messages_are_refused)
     }
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(invalid_appends_are_refused)
+TEST(invalid_appends_are_refused)
 {
     setup();
     must_refuse(append(2, 0, 0, 0, 0, 0), NO_TERMS);
@@ -110,9 +110,8 @@ START_TEST(invalid_appends_are_refused)
     ck_assert_int_eq(fixture_step(&f, event), RAFT_INVALID);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(invalid_votes_and_heartbeats_are_refused)
+TEST(invalid_votes_and_heartbeats_are_refused)
 {
     setup();
     struct raft_msg vote = { .type = RAFT_VOTE, .from = 3, .term = 5 };
@@ -142,9 +141,8 @@ START_TEST(invalid_votes_and_heartbeats_are_refused)
     must_refuse(now, NO_TERMS);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(invalid_snapshots_are_refused)
+TEST(invalid_snapshots_are_refused)
 {
     setup();
     struct raft_msg offer = { .type = RAFT_SNAPSHOT, .from = 2, .term = 4 };
@@ -172,9 +170,8 @@ START_TEST(invalid_snapshots_are_refused)
     must_refuse(offer, NO_TERMS);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(invalid_replies_are_refused_by_a_leader)
+TEST(invalid_replies_are_refused_by_a_leader)
 {
     fixture_init(&f, 3, 0);
     fixture_boot(&f, 1, 0, 0, TERMS(1));
@@ -196,10 +193,9 @@ START_TEST(invalid_replies_are_refused_by_a_leader)
     ck_assert_int_eq(f.status, RAFT_INVALID);
     fixture_fini(&f);
 }
-END_TEST
 
 /* Anything at all in a message: no assertion, no impossible state. */
-START_TEST(random_messages_cause_no_crash)
+TEST(random_messages_cause_no_crash)
 {
     srand(5);
     for (uint32_t round = 0; round < 300; round++) {
@@ -257,9 +253,8 @@ START_TEST(random_messages_cause_no_crash)
         fixture_fini(&f);
     }
 }
-END_TEST
 
-START_TEST(the_term_never_overflows)
+TEST(the_term_never_overflows)
 {
     const uint64_t most = UINT64_MAX >> 2;
     fixture_init(&f, 3, 0);
@@ -273,10 +268,9 @@ START_TEST(the_term_never_overflows)
     }
     fixture_fini(&f);
 }
-END_TEST
 
 /* One heartbeat of a broken peer in the last term would leave the cluster without a leader for ever. */
-START_TEST(a_term_far_ahead_is_adopted_in_bounded_increments)
+TEST(a_term_far_ahead_is_adopted_in_bounded_increments)
 {
     const raft_term leap = 1 << 20, far = 5 + 2 * leap + 7;
     fixture_init(&f, 3, 0);
@@ -308,10 +302,9 @@ START_TEST(a_term_far_ahead_is_adopted_in_bounded_increments)
     ck_assert_uint_eq(f.u.leader, 2);
     fixture_fini(&f);
 }
-END_TEST
 
 /* Only the term of base is known of what was compacted; an append must go on from it. */
-START_TEST(an_append_does_not_lower_the_term_of_the_last_compacted_entry)
+TEST(an_append_does_not_lower_the_term_of_the_last_compacted_entry)
 {
     fixture_init(&f, 3, 0);
     fixture_boot_compacted(&f, 5, 10, 5, 10, NO_TERMS);
@@ -323,10 +316,9 @@ START_TEST(an_append_does_not_lower_the_term_of_the_last_compacted_entry)
     ck_assert_uint_eq(raft_last_index(f.raft), 11);
     fixture_fini(&f);
 }
-END_TEST
 
 /* A correct leader appends one when the one before is committed, so only the last can be erased. */
-START_TEST(an_unbounded_series_of_configurations_causes_no_crash)
+TEST(an_unbounded_series_of_configurations_causes_no_crash)
 {
     fixture_init(&f, 3, 0);
     fixture_boot(&f, 1, 0, 0, TERMS(1));
@@ -340,10 +332,9 @@ START_TEST(an_unbounded_series_of_configurations_causes_no_crash)
     ck_assert_uint_eq(raft_last_index(f.raft), RAFT_CONFIGS_MAX + 9);
     fixture_fini(&f);
 }
-END_TEST
 
 /* More terms than the term index can hold: the oldest are forgotten, the newest are right. */
-START_TEST(thousands_of_terms_cause_no_crash)
+TEST(thousands_of_terms_cause_no_crash)
 {
     fixture_init(&f, 3, 0);
     fixture_boot(&f, 0, 0, 0, NO_TERMS);
@@ -369,23 +360,4 @@ START_TEST(thousands_of_terms_cause_no_crash)
     fixture_refuse(&f, 3, 102, 10, 5);
     ck_assert_uint_eq(f.u.n_msgs, 0); /* not again and again */
     fixture_fini(&f);
-}
-END_TEST
-
-int main(void)
-{
-    const TTest *tests[] = {
-        misaddressed_messages_are_refused,
-        invalid_appends_are_refused,
-        invalid_votes_and_heartbeats_are_refused,
-        invalid_snapshots_are_refused,
-        invalid_replies_are_refused_by_a_leader,
-        random_messages_cause_no_crash,
-        the_term_never_overflows,
-        a_term_far_ahead_is_adopted_in_bounded_increments,
-        an_append_does_not_lower_the_term_of_the_last_compacted_entry,
-        an_unbounded_series_of_configurations_causes_no_crash,
-        thousands_of_terms_cause_no_crash,
-    };
-    return fixture_main("raft, input", tests, sizeof tests / sizeof tests[0]);
 }

@@ -1,6 +1,7 @@
 /* test_membership.c - changes of the configuration: §6 of the paper, chapter 4 of the thesis, and
  * the bugs that others had with them (B numbers: docs/internals/TESTING.md). */
 #include "tests/raft/raft_fixture.h"
+#include "tests/support/test.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -13,7 +14,7 @@ static struct fixture f;
 
 /* "the cluster first switches to a transitional configuration we call joint consensus", §6; "once
  * a given server adds the new configuration entry to its log, it uses that configuration" */
-START_TEST(a_leader_uses_the_joint_configuration_immediately)
+TEST(a_leader_uses_the_joint_configuration_immediately)
 {
     fixture_lead(&f, "1v 2v 3v");
     ck_assert_int_eq(fixture_change(&f, "1v 2v 4v"), RAFT_OK);
@@ -30,11 +31,10 @@ START_TEST(a_leader_uses_the_joint_configuration_immediately)
     ck_assert_uint_eq(f.trace_v[RAFT_TRACE_MEMBERS][3], 1);
     fixture_fini(&f);
 }
-END_TEST
 
 /* "Agreement (for elections and entry commitment) requires separate majorities from both the old
  * and new configurations" */
-START_TEST(joint_commits_need_both_majorities)
+TEST(joint_commits_need_both_majorities)
 {
     fixture_lead(&f, "1v 2v 3v");
     fixture_change(&f, "1v 4v 5v");
@@ -56,11 +56,10 @@ START_TEST(joint_commits_need_both_majorities)
     ck_assert_uint_eq(f.u.commit, 3);
     fixture_fini(&f);
 }
-END_TEST
 
 /* "Once C_old,new has been committed ... it is now safe for the leader to create a log entry
  * describing C_new and replicate it to the cluster" */
-START_TEST(the_leader_leaves_the_joint_configuration_by_itself)
+TEST(the_leader_leaves_the_joint_configuration_by_itself)
 {
     fixture_lead(&f, "1v 2v 3v");
     fixture_change(&f, "1v 2v 4v");
@@ -82,10 +81,9 @@ START_TEST(the_leader_leaves_the_joint_configuration_by_itself)
     fixture_must_use(&f, "1v 2v 4v", 4);
     fixture_fini(&f);
 }
-END_TEST
 
 /* The leader that commits the joint entry continues the change, even if another began it (B31). */
-START_TEST(another_leader_finishes_the_change)
+TEST(another_leader_finishes_the_change)
 {
     fixture_init(&f, 3, 0);
     fixture_boot(&f, 1, 0, 1, TERMS(1));
@@ -106,9 +104,8 @@ START_TEST(another_leader_finishes_the_change)
     ck_assert(f.u.what & RAFT_SAVE_MEMBERS);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(a_new_leader_finishes_a_committed_joint_configuration)
+TEST(a_new_leader_finishes_a_committed_joint_configuration)
 {
     fixture_init(&f, 3, 0);
     fixture_boot(&f, 1, 0, 1, TERMS(1));
@@ -126,10 +123,9 @@ START_TEST(a_new_leader_finishes_a_committed_joint_configuration)
     fixture_must_use(&f, "1v 2v 4v", 4);
     fixture_fini(&f);
 }
-END_TEST
 
 /* B33: the joint configuration survives a crash, committed or not. */
-START_TEST(a_restart_keeps_the_joint_configuration)
+TEST(a_restart_keeps_the_joint_configuration)
 {
     for (raft_index commit = 1; commit <= 2; commit++) {
         fixture_init(&f, 3, 0);
@@ -153,12 +149,11 @@ START_TEST(a_restart_keeps_the_joint_configuration)
         fixture_fini(&f);
     }
 }
-END_TEST
 
 /* ---- one at a time */
 
 /* B29: "no change before a commit of the own term"; B30: no two changes at once. */
-START_TEST(a_membership_change_waits_for_the_previous_one)
+TEST(a_membership_change_waits_for_the_previous_one)
 {
     fixture_init(&f, 3, 0);
     fixture_boot(&f, 1, 0, 1, TERMS(1));
@@ -181,18 +176,16 @@ START_TEST(a_membership_change_waits_for_the_previous_one)
     ck_assert_uint_eq(f.u.save.first, 5);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(membership_changes_are_refused_during_a_leadership_transfer)
+TEST(membership_changes_are_refused_during_a_leadership_transfer)
 {
     fixture_lead(&f, "1v 2v 3v");
     ck_assert_int_eq(fixture_transfer(&f, 2), RAFT_OK);
     ck_assert_int_eq(fixture_change(&f, "1v 2v"), RAFT_NOT_LEADER);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(invalid_membership_changes_are_refused)
+TEST(invalid_membership_changes_are_refused)
 {
     fixture_lead(&f, "1v 2v 3v 4");
     const char *wrong[] = {
@@ -213,13 +206,12 @@ START_TEST(invalid_membership_changes_are_refused)
     ck_assert_int_eq(fixture_change(&f, "11v 12 13 14 15 16 17 18 19 20 21 22"), RAFT_OK);
     fixture_fini(&f);
 }
-END_TEST
 
 /* ---- followers */
 
 /* "a server always uses the latest configuration in its log, regardless of whether the entry is
  * committed"; B32: when it is erased, the one before */
-START_TEST(a_truncated_configuration_entry_is_rolled_back)
+TEST(a_truncated_configuration_entry_is_rolled_back)
 {
     fixture_init(&f, 3, 0);
     fixture_boot(&f, 1, 0, 1, TERMS(1));
@@ -236,9 +228,8 @@ START_TEST(a_truncated_configuration_entry_is_rolled_back)
     ck_assert_int_eq(f.u.role, RAFT_LEADER);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(a_configuration_may_replace_another_in_one_step)
+TEST(a_configuration_may_replace_another_in_one_step)
 {
     fixture_init(&f, 3, 0);
     fixture_boot(&f, 1, 0, 1, TERMS(1));
@@ -249,11 +240,10 @@ START_TEST(a_configuration_may_replace_another_in_one_step)
     fixture_must_use(&f, "1v 2v 3v 6", 2);
     fixture_fini(&f);
 }
-END_TEST
 
 /* More configurations than are remembered: all but the last were committed when the next was
  * appended, so none that is forgotten can be needed. */
-START_TEST(a_follower_accepts_many_configurations_in_a_row)
+TEST(a_follower_accepts_many_configurations_in_a_row)
 {
     fixture_init(&f, 3, 0);
     fixture_boot(&f, 1, 0, 1, TERMS(1));
@@ -268,9 +258,8 @@ START_TEST(a_follower_accepts_many_configurations_in_a_row)
     fixture_must_use(&f, "1v 2v 3v", 2 * RAFT_CONFIGS_MAX - 1);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(invalid_configurations_are_refused)
+TEST(invalid_configurations_are_refused)
 {
     const char *wrong[] = { "1 2", "1v 1v", "0v 1v", "1vo 2vox", "1v 2x", "1ox 2ox",
                             "1v 2v 3v 4v 5v 6v 7v 8v" };
@@ -283,11 +272,10 @@ START_TEST(invalid_configurations_are_refused)
         fixture_fini(&f);
     }
 }
-END_TEST
 
 /* ---- elections */
 
-START_TEST(joint_elections_need_both_majorities)
+TEST(joint_elections_need_both_majorities)
 {
     for (int pre = 0; pre <= 1; pre++) {
         fixture_init(&f, 3, 0);
@@ -310,10 +298,9 @@ START_TEST(joint_elections_need_both_majorities)
         fixture_fini(&f);
     }
 }
-END_TEST
 
 /* "any server from either configuration may serve as leader" */
-START_TEST(a_server_being_removed_may_lead_in_the_joint_configuration)
+TEST(a_server_being_removed_may_lead_in_the_joint_configuration)
 {
     fixture_init(&f, 3, 0);
     f.members = fixture_members("1ox 2vo 3vo");
@@ -326,11 +313,10 @@ START_TEST(a_server_being_removed_may_lead_in_the_joint_configuration)
     ck_assert_int_eq(f.u.role, RAFT_LEADER);
     fixture_fini(&f);
 }
-END_TEST
 
 /* B9: the new member has the higher term and the shorter log.  It refuses, with its term, and the
  * next attempt is made in a term that it can grant. */
-START_TEST(terms_catch_up_in_the_joint_configuration)
+TEST(terms_catch_up_in_the_joint_configuration)
 {
     fixture_init(&f, 3, 0);
     f.config.pre_vote = f.config.check_quorum = true;
@@ -350,11 +336,10 @@ START_TEST(terms_catch_up_in_the_joint_configuration)
     ck_assert_int_eq(f.u.role, RAFT_CANDIDATE);
     fixture_fini(&f);
 }
-END_TEST
 
 /* Thesis 4.1: "A server also grants its vote to a candidate that is not part of the server's latest
  * configuration"; B12: nor need it know that it has a vote itself. */
-START_TEST(votes_are_granted_regardless_of_membership)
+TEST(votes_are_granted_regardless_of_membership)
 {
     const char *own[] = { "1v 2v 3v", "1 2v 3v", "2v 3v", "" };
     for (size_t i = 0; i < sizeof own / sizeof own[0]; i++) {
@@ -371,10 +356,9 @@ START_TEST(votes_are_granted_regardless_of_membership)
         fixture_fini(&f);
     }
 }
-END_TEST
 
 /* A removed server, one that was not added yet, a learner: none campaigns, B10, B12. */
-START_TEST(only_voters_campaign)
+TEST(only_voters_campaign)
 {
     const char *own[] = { "2v 3v", "", "1 2v 3v", "1x 2vo 3v" };
     for (size_t i = 0; i < sizeof own / sizeof own[0]; i++) {
@@ -393,11 +377,10 @@ START_TEST(only_voters_campaign)
         fixture_fini(&f);
     }
 }
-END_TEST
 
 /* Thesis 4.2.3, B10: one that was cut off while it was removed asks for votes in ever higher terms.
  * The leader's term stays; the removed server's replies are ignored. */
-START_TEST(a_removed_server_does_not_disrupt_the_leader)
+TEST(a_removed_server_does_not_disrupt_the_leader)
 {
     fixture_lead(&f, "1v 2v 3v");
     f.config.check_quorum = true;
@@ -424,11 +407,10 @@ START_TEST(a_removed_server_does_not_disrupt_the_leader)
     }
     fixture_fini(&f);
 }
-END_TEST
 
 /* While the change that leaves it alone is not committed, the leader that makes it may lead and
  * serve reads under its lease. */
-START_TEST(the_last_voter_does_not_campaign_until_the_change_is_committed)
+TEST(the_last_voter_does_not_campaign_until_the_change_is_committed)
 {
     fixture_init(&f, 3, 0);
     f.config.pre_vote = f.config.check_quorum = true;
@@ -442,10 +424,9 @@ START_TEST(the_last_voter_does_not_campaign_until_the_change_is_committed)
     ck_assert_int_eq(f.u.role, RAFT_CANDIDATE);
     fixture_fini(&f);
 }
-END_TEST
 
 /* A promise belongs to the server that made it, not to its slot in the configuration. */
-START_TEST(a_leader_lease_does_not_count_former_members)
+TEST(a_leader_lease_does_not_count_former_members)
 {
     fixture_lead(&f, "1v 2v 3v");
     fixture_tick(&f, 10);
@@ -472,33 +453,4 @@ START_TEST(a_leader_lease_does_not_count_former_members)
     /* Neither 2 nor 4 has promised anything to anyone. */
     ck_assert_uint_le(raft_lease(f.raft), f.now);
     fixture_fini(&f);
-}
-END_TEST
-
-int main(void)
-{
-    const TTest *tests[] = {
-        a_leader_uses_the_joint_configuration_immediately,
-        joint_commits_need_both_majorities,
-        the_leader_leaves_the_joint_configuration_by_itself,
-        another_leader_finishes_the_change,
-        a_new_leader_finishes_a_committed_joint_configuration,
-        a_restart_keeps_the_joint_configuration,
-        a_membership_change_waits_for_the_previous_one,
-        membership_changes_are_refused_during_a_leadership_transfer,
-        invalid_membership_changes_are_refused,
-        a_truncated_configuration_entry_is_rolled_back,
-        a_configuration_may_replace_another_in_one_step,
-        a_follower_accepts_many_configurations_in_a_row,
-        invalid_configurations_are_refused,
-        joint_elections_need_both_majorities,
-        a_server_being_removed_may_lead_in_the_joint_configuration,
-        terms_catch_up_in_the_joint_configuration,
-        votes_are_granted_regardless_of_membership,
-        only_voters_campaign,
-        a_removed_server_does_not_disrupt_the_leader,
-        the_last_voter_does_not_campaign_until_the_change_is_committed,
-        a_leader_lease_does_not_count_former_members,
-    };
-    return fixture_main("raft, membership", tests, sizeof tests / sizeof tests[0]);
 }

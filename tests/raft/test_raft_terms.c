@@ -1,14 +1,14 @@
 /* test_raft_terms.c - the term index, compared with a plain array, and the quorum functions. */
 #include "src/raft/quorum.h"
 #include "src/raft/raft_terms.h"
+#include "tests/support/test.h"
 
-#include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
 static struct raft_terms terms;
 
-START_TEST(the_index_to_term_map_returns_the_term_of_each_entry)
+TEST(the_index_to_term_map_returns_the_term_of_each_entry)
 {
     const struct raft_run runs[] = { { 11, 3 }, { 14, 4 }, { 15, 7 } };
     ck_assert(!terms_init(&terms, 10, 2, 20, runs, 3));
@@ -22,9 +22,8 @@ START_TEST(the_index_to_term_map_returns_the_term_of_each_entry)
     ck_assert_uint_eq(terms_at(&terms, 21), 0);
     ck_assert_uint_eq(terms_last(&terms), 7);
 }
-END_TEST
 
-START_TEST(the_index_to_term_map_may_be_empty)
+TEST(the_index_to_term_map_may_be_empty)
 {
     terms_init(&terms, 0, 0, 0, NULL, 0);
     ck_assert_uint_eq(terms_last(&terms), 0);
@@ -40,9 +39,8 @@ START_TEST(the_index_to_term_map_may_be_empty)
     ck_assert_uint_eq(terms.last, 8);
     ck_assert_uint_eq(terms_last(&terms), 6);
 }
-END_TEST
 
-START_TEST(the_index_to_term_map_is_compacted_within_and_between_terms)
+TEST(the_index_to_term_map_is_compacted_within_and_between_terms)
 {
     for (raft_index base = 0; base <= 6; base++) {
         static const raft_term term_at[] = { 0, 1, 1, 4, 4, 5, 5 };
@@ -67,9 +65,8 @@ START_TEST(the_index_to_term_map_is_compacted_within_and_between_terms)
     terms_init(&terms, 10, 2, 14, runs, 2);
     ck_assert_uint_eq(terms_at(&terms, 12), 2);
 }
-END_TEST
 
-START_TEST(the_index_to_term_map_searches_by_whole_terms)
+TEST(the_index_to_term_map_searches_by_whole_terms)
 {
     terms_init(&terms, 0, 0, 0, NULL, 0);
     terms_append(&terms, 1, 3); /* 1..3 */
@@ -83,10 +80,9 @@ START_TEST(the_index_to_term_map_searches_by_whole_terms)
     ck_assert_uint_eq(terms_find(&terms, 10, 3), 3);
     ck_assert_uint_eq(terms_find(&terms, 10, 0), 0);
 }
-END_TEST
 
 /* Random appends, truncations and compactions; the array is the truth. */
-START_TEST(the_index_to_term_map_agrees_with_an_array)
+TEST(the_index_to_term_map_agrees_with_an_array)
 {
     enum { LOG = 400 };
     raft_term log[LOG + 1];
@@ -125,9 +121,8 @@ START_TEST(the_index_to_term_map_agrees_with_an_array)
         ck_assert_uint_eq(terms_at(&terms, last + 1), 0);
     }
 }
-END_TEST
 
-START_TEST(a_full_index_to_term_map_drops_its_oldest_terms)
+TEST(a_full_index_to_term_map_drops_its_oldest_terms)
 {
     terms_init(&terms, 0, 0, 0, NULL, 0);
     for (raft_term term = 1; term <= RAFT_RUNS_MAX; term++)
@@ -144,9 +139,8 @@ START_TEST(a_full_index_to_term_map_drops_its_oldest_terms)
     ck_assert_uint_eq(terms_at(&terms, terms.base - 1), 0);
     ck_assert_uint_eq(terms_find(&terms, terms.last, 5), terms.base);
 }
-END_TEST
 
-START_TEST(the_index_to_term_map_keeps_the_newest_terms_on_overflow)
+TEST(the_index_to_term_map_keeps_the_newest_terms_on_overflow)
 {
     static struct raft_run runs[RAFT_RUNS_MAX + 10];
     for (uint32_t i = 0; i < RAFT_RUNS_MAX + 10; i++)
@@ -157,9 +151,8 @@ START_TEST(the_index_to_term_map_keeps_the_newest_terms_on_overflow)
     ck_assert_uint_eq(terms_at(&terms, 31), 11);
     ck_assert_uint_eq(terms_last(&terms), RAFT_RUNS_MAX + 10);
 }
-END_TEST
 
-START_TEST(quorum_is_the_highest_value_reached_by_a_majority)
+TEST(quorum_is_the_highest_value_reached_by_a_majority)
 {
     const struct {
         uint32_t n;
@@ -184,10 +177,9 @@ START_TEST(quorum_is_the_highest_value_reached_by_a_majority)
     ck_assert_uint_eq(quorum_size(4), 3);
     ck_assert_uint_eq(quorum_size(5), 3);
 }
-END_TEST
 
 /* Any two majorities share a member, so values above the answer can belong to no majority. */
-START_TEST(the_quorum_index_matches_a_naive_count)
+TEST(the_quorum_index_matches_a_naive_count)
 {
     srand(3);
     for (uint32_t round = 0; round < 20000; round++) {
@@ -203,26 +195,4 @@ START_TEST(the_quorum_index_matches_a_naive_count)
         ck_assert_uint_gt(2 * at_least, n);
         ck_assert_uint_le(2 * above, n);
     }
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("raft, term index and quorum");
-    TCase *tc = tcase_create("leaves");
-    tcase_add_test(tc, the_index_to_term_map_returns_the_term_of_each_entry);
-    tcase_add_test(tc, the_index_to_term_map_may_be_empty);
-    tcase_add_test(tc, the_index_to_term_map_is_compacted_within_and_between_terms);
-    tcase_add_test(tc, the_index_to_term_map_searches_by_whole_terms);
-    tcase_add_test(tc, the_index_to_term_map_agrees_with_an_array);
-    tcase_add_test(tc, a_full_index_to_term_map_drops_its_oldest_terms);
-    tcase_add_test(tc, the_index_to_term_map_keeps_the_newest_terms_on_overflow);
-    tcase_add_test(tc, quorum_is_the_highest_value_reached_by_a_majority);
-    tcase_add_test(tc, the_quorum_index_matches_a_naive_count);
-    suite_add_tcase(suite, tc);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -1,6 +1,7 @@
 /* test_removal.c - a leader during membership changes: its own removal (§6), learners (thesis
  * 4.2.1), removed servers, CheckQuorum, reads and transfers. */
 #include "tests/raft/raft_fixture.h"
+#include "tests/support/test.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -34,7 +35,7 @@ static void pass(raft_msec ms, raft_id first, raft_id second)
 /* "there will be a period of time (while it is committing C_new) when the leader is managing a
  * cluster that does not include itself; it replicates log entries but does not count itself in
  * majorities", "the leader steps down ... once it has committed the C_new log entry", §6; B36 */
-START_TEST(a_removed_leader_leads_until_its_removal_is_committed)
+TEST(a_removed_leader_leads_until_its_removal_is_committed)
 {
     fixture_lead(&f, "1v 2v 3v");
     fixture_change(&f, "2v 3v 4v");
@@ -59,11 +60,10 @@ START_TEST(a_removed_leader_leads_until_its_removal_is_committed)
     ck_assert_int_eq(f.u.role, RAFT_FOLLOWER);
     fixture_fini(&f);
 }
-END_TEST
 
 /* Thesis 4.2.2, figure 4.6: only the leader that leaves has the entry by which it does.  The others
  * cannot be elected, its log is longer; so it campaigns, and does not count its own vote. */
-START_TEST(a_server_being_removed_campaigns_until_its_removal_is_committed)
+TEST(a_server_being_removed_campaigns_until_its_removal_is_committed)
 {
     const char *new[] = { "2v", "1 2v", "2v 3v" };
     for (size_t i = 0; i < 3; i++) {
@@ -87,10 +87,9 @@ START_TEST(a_server_being_removed_campaigns_until_its_removal_is_committed)
         fixture_fini(&f);
     }
 }
-END_TEST
 
 /* B27: a leader that becomes a learner in a cluster of two commits nothing by itself. */
-START_TEST(a_demoted_leader_does_not_count_itself)
+TEST(a_demoted_leader_does_not_count_itself)
 {
     fixture_lead(&f, "1v 2v");
     fixture_change(&f, "1 2v");
@@ -105,9 +104,8 @@ START_TEST(a_demoted_leader_does_not_count_itself)
     ck_assert_int_eq(f.u.role, RAFT_FOLLOWER);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(a_removed_leader_left_with_learners_transfers_leadership)
+TEST(a_removed_leader_left_with_learners_transfers_leadership)
 {
     fixture_lead(&f, "1v 2 3");
     ck_assert_int_eq(fixture_change(&f, "2v 3"), RAFT_OK);
@@ -120,11 +118,10 @@ START_TEST(a_removed_leader_left_with_learners_transfers_leadership)
     ck_assert_ptr_nonnull(SENT(RAFT_TIMEOUT_NOW, 2));
     fixture_fini(&f);
 }
-END_TEST
 
 /* ---- learners */
 
-START_TEST(learners_are_added_and_removed_with_one_entry)
+TEST(learners_are_added_and_removed_with_one_entry)
 {
     fixture_lead(&f, "1v 2v 3v");
     ck_assert_int_eq(fixture_change(&f, "1v 2v 3v 4 5"), RAFT_OK);
@@ -139,9 +136,8 @@ START_TEST(learners_are_added_and_removed_with_one_entry)
     fixture_must_use(&f, "1v 2v 3v 5 6", 4);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(a_promotion_goes_through_a_joint_configuration)
+TEST(a_promotion_goes_through_a_joint_configuration)
 {
     fixture_lead(&f, "1v 2v 3v 4");
     ck_assert_int_eq(fixture_change(&f, "1v 2v 3v 4v"), RAFT_OK);
@@ -152,11 +148,10 @@ START_TEST(a_promotion_goes_through_a_joint_configuration)
     fixture_must_use(&f, "1v 2v 3v 4v", 4);
     fixture_fini(&f);
 }
-END_TEST
 
 /* ---- what is known of each moves with it */
 
-START_TEST(follower_progress_survives_a_membership_change)
+TEST(follower_progress_survives_a_membership_change)
 {
     fixture_lead(&f, "1v 2v 3v 4");
     fixture_heartbeat_reply(&f, 3, 0);
@@ -181,11 +176,10 @@ START_TEST(follower_progress_survives_a_membership_change)
     ck_assert_uint_eq(fixture_progress(&f, 1).match, 3);
     fixture_fini(&f);
 }
-END_TEST
 
 /* ---- removed servers */
 
-START_TEST(a_removed_server_receives_its_removal)
+TEST(a_removed_server_receives_its_removal)
 {
     fixture_lead(&f, "1v 2v 3v");
     fixture_change(&f, "1v 2v");
@@ -213,9 +207,8 @@ START_TEST(a_removed_server_receives_its_removal)
     ck_assert_int_eq(f.status, RAFT_OK);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(a_removed_server_does_not_count_for_the_quorum)
+TEST(a_removed_server_does_not_count_for_the_quorum)
 {
     fixture_lead(&f, "1v 2v 3v 4v 5v");
     fixture_change(&f, "1v 2v 3v");
@@ -241,10 +234,9 @@ START_TEST(a_removed_server_does_not_count_for_the_quorum)
     ck_assert_uint_eq(f.u.n_reads, 1);
     fixture_fini(&f);
 }
-END_TEST
 
 /* Another leader began the change; the one that finishes it informs the removed server. */
-START_TEST(a_new_leader_replicates_to_removed_servers)
+TEST(a_new_leader_replicates_to_removed_servers)
 {
     fixture_init(&f, 3, 0);
     fixture_boot(&f, 1, 0, 1, TERMS(1));
@@ -258,11 +250,10 @@ START_TEST(a_new_leader_replicates_to_removed_servers)
     ck_assert_ptr_nonnull(SENT(RAFT_APPEND, 3));
     fixture_fini(&f);
 }
-END_TEST
 
 /* ---- non-members */
 
-START_TEST(a_new_member_follows_an_unknown_leader)
+TEST(a_new_member_follows_an_unknown_leader)
 {
     fixture_init(&f, 3, 0);
     f.config.self = 1;
@@ -276,9 +267,8 @@ START_TEST(a_new_member_follows_an_unknown_leader)
     fixture_must_use(&f, "8v 9v 1", 1);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(replies_from_non_members_are_ignored)
+TEST(replies_from_non_members_are_ignored)
 {
     fixture_lead(&f, "1v 2v 3v");
     fixture_propose(&f, 1);
@@ -299,11 +289,10 @@ START_TEST(replies_from_non_members_are_ignored)
     }
     fixture_fini(&f);
 }
-END_TEST
 
 /* ---- the check of the quorum */
 
-START_TEST(check_quorum_needs_both_majorities)
+TEST(check_quorum_needs_both_majorities)
 {
     for (int gone = 0; gone <= 1; gone++) {
         fixture_lead(&f, "1v 2v 3v");
@@ -321,9 +310,8 @@ START_TEST(check_quorum_needs_both_majorities)
         fixture_fini(&f);
     }
 }
-END_TEST
 
-START_TEST(the_last_quorum_contact_needs_both_majorities)
+TEST(the_last_quorum_contact_needs_both_majorities)
 {
     fixture_lead(&f, "1v 2v 3v");
     fixture_tick(&f, 5);
@@ -341,12 +329,11 @@ START_TEST(the_last_quorum_contact_needs_both_majorities)
     ck_assert_uint_eq(raft_quorum_contact(f.raft, f.now), 0);
     fixture_fini(&f);
 }
-END_TEST
 
 /* ---- reads */
 
 /* B34: rounds are counted under the configuration in use when they are. */
-START_TEST(read_index_quorums_use_the_current_configuration)
+TEST(read_index_quorums_use_the_current_configuration)
 {
     fixture_lead(&f, "1v 2v 3v");
     fixture_read(&f, 7);
@@ -367,9 +354,8 @@ START_TEST(read_index_quorums_use_the_current_configuration)
     ck_assert_uint_eq(f.u.reads[0].tag, 8);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(reads_fail_when_the_leader_is_removed)
+TEST(reads_fail_when_the_leader_is_removed)
 {
     fixture_lead(&f, "1v 2v 3v");
     fixture_change(&f, "2v 3v");
@@ -381,11 +367,10 @@ START_TEST(reads_fail_when_the_leader_is_removed)
     ck_assert(!f.u.reads[0].ok);
     fixture_fini(&f);
 }
-END_TEST
 
 /* ---- transfers */
 
-START_TEST(leadership_goes_to_voters_of_the_new_configuration)
+TEST(leadership_goes_to_voters_of_the_new_configuration)
 {
     fixture_lead(&f, "1v 2v 3v 4");
     ck_assert_int_eq(fixture_transfer(&f, 4), RAFT_INVALID);
@@ -403,29 +388,4 @@ START_TEST(leadership_goes_to_voters_of_the_new_configuration)
     fixture_accept(&f, 4, 4);
     ck_assert_ptr_nonnull(SENT(RAFT_TIMEOUT_NOW, 4));
     fixture_fini(&f);
-}
-END_TEST
-
-int main(void)
-{
-    const TTest *tests[] = {
-        a_removed_leader_leads_until_its_removal_is_committed,
-        a_server_being_removed_campaigns_until_its_removal_is_committed,
-        a_demoted_leader_does_not_count_itself,
-        a_removed_leader_left_with_learners_transfers_leadership,
-        learners_are_added_and_removed_with_one_entry,
-        a_promotion_goes_through_a_joint_configuration,
-        follower_progress_survives_a_membership_change,
-        a_removed_server_receives_its_removal,
-        a_removed_server_does_not_count_for_the_quorum,
-        a_new_leader_replicates_to_removed_servers,
-        a_new_member_follows_an_unknown_leader,
-        replies_from_non_members_are_ignored,
-        check_quorum_needs_both_majorities,
-        the_last_quorum_contact_needs_both_majorities,
-        read_index_quorums_use_the_current_configuration,
-        reads_fail_when_the_leader_is_removed,
-        leadership_goes_to_voters_of_the_new_configuration,
-    };
-    return fixture_main("raft, removal", tests, sizeof tests / sizeof tests[0]);
 }

@@ -1,6 +1,7 @@
 /* test_replication.c - details of replication beyond Figure 2: conflict hints (§5.3), the in-flight
  * limit, lost and stale messages, and limits on resending. */
 #include "raft_fixture.h"
+#include "tests/support/test.h"
 
 #include <stdlib.h>
 
@@ -35,7 +36,7 @@ static void lead_and_commit(uint32_t voters)
 
 /* §5.3: "the follower can include the term of the conflicting entry and the first index it stores
  * for that term"; one append for each conflicting term, not for each entry */
-START_TEST(conflict_hints_skip_whole_terms)
+TEST(conflict_hints_skip_whole_terms)
 {
     setup(3, 7, 0, TERMS(1, 1, 1, 4, 4, 5, 5, 6, 6, 6)); /* Figure 7, leader */
     fixture_become_leader(&f);
@@ -47,10 +48,9 @@ START_TEST(conflict_hints_skip_whole_terms)
     ck_assert_uint_eq(SENT(RAFT_APPEND, 3)->append.prev, 4);
     fixture_fini(&f);
 }
-END_TEST
 
 /* B18 */
-START_TEST(stale_rejections_are_ignored)
+TEST(stale_rejections_are_ignored)
 {
     lead_and_commit(3);
     fixture_propose(&f, 4); /* 3..6 in flight */
@@ -70,9 +70,8 @@ START_TEST(stale_rejections_are_ignored)
     ck_assert_uint_eq(f.u.n_msgs, 0);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(flow_control_limits_appends_in_flight)
+TEST(flow_control_limits_appends_in_flight)
 {
     fixture_init(&f, 3, 0);
     f.config.max_inflight = 2;
@@ -95,10 +94,9 @@ START_TEST(flow_control_limits_appends_in_flight)
     ck_assert_uint_eq(SENT(RAFT_APPEND, 2)->append.n, 1);
     fixture_fini(&f);
 }
-END_TEST
 
 /* B26: what was lost is found by the next heartbeats, without resending all that are in flight */
-START_TEST(a_lost_append_is_detected)
+TEST(a_lost_append_is_detected)
 {
     lead_and_commit(3);
     fixture_propose(&f, 3);
@@ -121,9 +119,8 @@ START_TEST(a_lost_append_is_detected)
     ck_assert(!progress_of(2).probing);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(an_unreachable_peer_is_probed_when_it_replies_again)
+TEST(an_unreachable_peer_is_probed_when_it_replies_again)
 {
     lead_and_commit(3);
     fixture_propose(&f, 2);
@@ -141,9 +138,8 @@ START_TEST(an_unreachable_peer_is_probed_when_it_replies_again)
     ck_assert_uint_eq(SENT(RAFT_APPEND, 2)->append.n, 3);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(a_partly_sent_append_resumes_where_it_ended)
+TEST(a_partly_sent_append_resumes_where_it_ended)
 {
     lead_and_commit(3);
     fixture_propose(&f, 6); /* 3..8 */
@@ -157,10 +153,9 @@ START_TEST(a_partly_sent_append_resumes_where_it_ended)
     ck_assert_uint_eq(progress_of(2).next, 5); /* what is acknowledged is not sent again */
     fixture_fini(&f);
 }
-END_TEST
 
 /* B25 */
-START_TEST(a_heartbeat_carries_the_commit_index)
+TEST(a_heartbeat_carries_the_commit_index)
 {
     setup(3, 2, 0, TERMS(1, 2, 2));
     fixture_heartbeat(&f, 2, 3, 2, 1, 0); /* the own entry 2 is another one */
@@ -176,10 +171,9 @@ START_TEST(a_heartbeat_carries_the_commit_index)
     ck_assert_uint_eq(SENT(RAFT_HEARTBEAT, 3)->heartbeat.commit_term, 2);
     fixture_fini(&f);
 }
-END_TEST
 
 /* It may come before the entry, which travels on another connection. */
-START_TEST(a_heartbeats_commit_index_applies_when_its_entry_arrives)
+TEST(a_heartbeats_commit_index_applies_when_its_entry_arrives)
 {
     setup(3, 2, 0, TERMS(1, 2, 2));
     fixture_heartbeat(&f, 2, 3, 4, 3, 0);
@@ -195,10 +189,9 @@ START_TEST(a_heartbeats_commit_index_applies_when_its_entry_arrives)
     ck_assert_uint_eq(f.u.commit, 5);
     fixture_fini(&f);
 }
-END_TEST
 
 /* B16: a leader's acknowledgement to itself, from before its log was overwritten, is ignored */
-START_TEST(a_leader_ignores_its_own_log_write_from_an_earlier_term)
+TEST(a_leader_ignores_its_own_log_write_from_an_earlier_term)
 {
     setup(3, 1, 0, TERMS(1));
     fixture_become_leader(&f); /* term 2, entry 2 */
@@ -228,11 +221,10 @@ START_TEST(a_leader_ignores_its_own_log_write_from_an_earlier_term)
     ck_assert_uint_eq(progress_of(1).match, 0);
     fixture_fini(&f);
 }
-END_TEST
 
 /* Several appends in flight come late and are each refused: what was lost is sent again once, and
  * once more only after match has advanced.  Otherwise stale rejections would multiply. */
-START_TEST(stale_rejections_cause_only_one_resend)
+TEST(stale_rejections_cause_only_one_resend)
 {
     fixture_init(&f, 3, 0);
     f.config.batch_entries = 1;
@@ -269,10 +261,9 @@ START_TEST(stale_rejections_cause_only_one_resend)
     ck_assert(progress_of(2).probing);
     fixture_fini(&f);
 }
-END_TEST
 
 /* A refusal names the last that came, though it is not durable there yet: no need to send it again. */
-START_TEST(received_entries_are_not_resent)
+TEST(received_entries_are_not_resent)
 {
     lead_and_commit(3);
     for (uint32_t i = 0; i < 4; i++)
@@ -285,23 +276,4 @@ START_TEST(received_entries_are_not_resent)
     fixture_accept(&f, 2, 10);
     ck_assert(!progress_of(2).probing);
     fixture_fini(&f);
-}
-END_TEST
-
-int main(void)
-{
-    const TTest *tests[] = {
-        conflict_hints_skip_whole_terms,
-        stale_rejections_are_ignored,
-        flow_control_limits_appends_in_flight,
-        a_lost_append_is_detected,
-        an_unreachable_peer_is_probed_when_it_replies_again,
-        a_partly_sent_append_resumes_where_it_ended,
-        a_heartbeat_carries_the_commit_index,
-        a_heartbeats_commit_index_applies_when_its_entry_arrives,
-        a_leader_ignores_its_own_log_write_from_an_earlier_term,
-        stale_rejections_cause_only_one_resend,
-        received_entries_are_not_resent,
-    };
-    return fixture_main("raft, replication", tests, sizeof tests / sizeof tests[0]);
 }

@@ -16,8 +16,8 @@
  *   drop A B       `drop all`         crash N    restart N    status
  */
 #include "tests/raft/raft_cluster.h"
+#include "tests/support/test.h"
 
-#include <check.h>
 #include <glob.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -472,7 +472,25 @@ static void print_difference(const char *path, const char *expected, const char 
                  path, line, (int)strcspn(expected, "\n"), expected, (int)strcspn(got, "\n"), got);
 }
 
-START_TEST(each_raft_scenario_produces_its_expected_trace)
+static void find_scripts(void)
+{
+    const char *top = getenv("top_srcdir");
+    char pattern[4096];
+    snprintf(pattern, sizeof pattern, "%s/tests/raft/scenarios/*.script", top == NULL ? "." : top);
+    if (glob(pattern, 0, NULL, &scripts) != 0) {
+        fprintf(stderr, "no scripts at %s: set top_srcdir\n", pattern);
+        exit(EXIT_FAILURE);
+    }
+}
+
+static void forget_scripts(void)
+{
+    globfree(&scripts);
+}
+
+TEST_SETTINGS(.before_all = find_scripts, .after_all = forget_scripts);
+
+LOOP_TEST(each_raft_scenario_produces_its_expected_trace, 0, scripts.gl_pathc)
 {
     const char *path = scripts.gl_pathv[_i];
     static char expected[TEXT_MAX], lines[TEXT_MAX];
@@ -497,27 +515,4 @@ START_TEST(each_raft_scenario_produces_its_expected_trace)
     } else if (strcmp(expected, script.text) != 0) {
         print_difference(path, expected, script.text);
     }
-}
-END_TEST
-
-int main(void)
-{
-    const char *top = getenv("top_srcdir");
-    char pattern[4096];
-    snprintf(pattern, sizeof pattern, "%s/tests/raft/scenarios/*.script", top == NULL ? "." : top);
-    if (glob(pattern, 0, NULL, &scripts) != 0) {
-        fprintf(stderr, "no scripts at %s: set top_srcdir\n", pattern);
-        return EXIT_FAILURE;
-    }
-    Suite *suite = suite_create("raft, scripts");
-    TCase *tc = tcase_create("scripts");
-    tcase_add_loop_test(tc, each_raft_scenario_produces_its_expected_trace, 0,
-                        (int)scripts.gl_pathc);
-    suite_add_tcase(suite, tc);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    globfree(&scripts);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

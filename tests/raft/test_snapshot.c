@@ -1,6 +1,7 @@
 /* test_snapshot.c - log compaction and snapshots, §7 and chapter 5 of the thesis: one test for each
  * rule, and for each boundary around the beginning of the log. */
 #include "raft_fixture.h"
+#include "tests/support/test.h"
 
 #include <stdlib.h>
 
@@ -37,7 +38,7 @@ static void follow_2(raft_index commit)
 
 /* ---- compaction */
 
-START_TEST(only_committed_entries_are_compacted)
+TEST(only_committed_entries_are_compacted)
 {
     follow_2(3);
     ck_assert_int_eq(fixture_compacted(&f, 4), RAFT_INVALID);
@@ -59,10 +60,9 @@ START_TEST(only_committed_entries_are_compacted)
     ck_assert_uint_eq(f.traced[RAFT_TRACE_COMPACTED], 1);
     fixture_fini(&f);
 }
-END_TEST
 
 /* B58: "log.lastTerm of an empty log" is base's. */
-START_TEST(a_fully_compacted_log_campaigns_and_votes_with_the_snapshots_term)
+TEST(a_fully_compacted_log_campaigns_and_votes_with_the_snapshots_term)
 {
     fixture_init(&f, 3, 0);
     fixture_boot(&f, 4, 0, 5, TERMS(1, 1, 2, 2, 3));
@@ -78,10 +78,9 @@ START_TEST(a_fully_compacted_log_campaigns_and_votes_with_the_snapshots_term)
     ck_assert_uint_eq(SENT(RAFT_VOTE, 2)->vote.last_term, 3);
     fixture_fini(&f);
 }
-END_TEST
 
 /* B53: the same after a restart with nothing but a base. */
-START_TEST(a_server_starts_from_a_snapshot)
+TEST(a_server_starts_from_a_snapshot)
 {
     fixture_init(&f, 3, 0);
     fixture_boot_compacted(&f, 4, 10, 3, 10, NO_TERMS);
@@ -103,10 +102,9 @@ START_TEST(a_server_starts_from_a_snapshot)
     ck_assert_uint_eq(f.u.commit, 13);
     fixture_fini(&f);
 }
-END_TEST
 
 /* Of what is compacted nothing is known but that it is committed, so it matches. */
-START_TEST(an_append_that_starts_in_the_compacted_log_matches)
+TEST(an_append_that_starts_in_the_compacted_log_matches)
 {
     follow_2(4);
     fixture_compacted(&f, 4);
@@ -122,10 +120,9 @@ START_TEST(an_append_that_starts_in_the_compacted_log_matches)
     ck_assert_uint_eq(f.u.what, 0);
     fixture_fini(&f);
 }
-END_TEST
 
 /* B21: an entry that is not there has no term, also not the one that a bad leader claims of it. */
-START_TEST(an_append_beyond_the_end_of_a_compacted_log_is_refused)
+TEST(an_append_beyond_the_end_of_a_compacted_log_is_refused)
 {
     follow_2(5);
     fixture_compacted(&f, 5);
@@ -139,12 +136,11 @@ START_TEST(an_append_beyond_the_end_of_a_compacted_log_is_refused)
     ck_assert_uint_eq(f.u.commit, 5);
     fixture_fini(&f);
 }
-END_TEST
 
 /* ---- a leader */
 
 /* B52: around base = 3: next 5 and 4 get appends, 3 and 2 a snapshot. */
-START_TEST(a_compacted_next_index_needs_a_snapshot)
+TEST(a_compacted_next_index_needs_a_snapshot)
 {
     for (raft_index hint = 1; hint <= 4; hint++) {
         static const raft_term term_at[] = { 0, 1, 1, 2, 2 };
@@ -167,10 +163,9 @@ START_TEST(a_compacted_next_index_needs_a_snapshot)
         fixture_fini(&f);
     }
 }
-END_TEST
 
 /* B52, the same when it is base that moves: next is 4. */
-START_TEST(compaction_past_next_index_needs_a_snapshot)
+TEST(compaction_past_next_index_needs_a_snapshot)
 {
     for (raft_index base = 2; base <= 5; base++) {
         lead();
@@ -184,10 +179,9 @@ START_TEST(compaction_past_next_index_needs_a_snapshot)
         fixture_fini(&f);
     }
 }
-END_TEST
 
 /* At base the follower has an entry of another term: the logs part below. */
-START_TEST(a_conflict_at_the_last_compacted_entry_needs_a_snapshot)
+TEST(a_conflict_at_the_last_compacted_entry_needs_a_snapshot)
 {
     lead();
     fixture_compacted(&f, 3);
@@ -202,9 +196,8 @@ START_TEST(a_conflict_at_the_last_compacted_entry_needs_a_snapshot)
     ck_assert(progress_of(3).snapshot);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(a_snapshot_is_announced_once_per_heartbeat_and_no_entries_are_sent)
+TEST(a_snapshot_is_announced_once_per_heartbeat_and_no_entries_are_sent)
 {
     lead();
     fixture_compacted(&f, 5);
@@ -226,10 +219,9 @@ START_TEST(a_snapshot_is_announced_once_per_heartbeat_and_no_entries_are_sent)
     }
     fixture_fini(&f);
 }
-END_TEST
 
 /* B54: whatever comes late or twice while it waits, and what comes when it is done. */
-START_TEST(replication_resumes_only_when_the_match_index_reaches_the_compacted_index)
+TEST(replication_resumes_only_when_the_match_index_reaches_the_compacted_index)
 {
     lead();
     fixture_compacted(&f, 5);
@@ -258,9 +250,8 @@ START_TEST(replication_resumes_only_when_the_match_index_reaches_the_compacted_i
     ck_assert_uint_eq(progress_of(3).match, 6);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(replication_resumes_after_the_last_entry_of_the_snapshot)
+TEST(replication_resumes_after_the_last_entry_of_the_snapshot)
 {
     lead();
     fixture_propose(&f, 3); /* 7..9 */
@@ -274,9 +265,8 @@ START_TEST(replication_resumes_after_the_last_entry_of_the_snapshot)
     ck_assert_uint_eq(SENT(RAFT_APPEND, 3)->append.n, 1);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(an_unreachable_follower_stays_in_the_snapshot_state)
+TEST(an_unreachable_follower_stays_in_the_snapshot_state)
 {
     lead();
     fixture_compacted(&f, 5);
@@ -289,11 +279,10 @@ START_TEST(an_unreachable_follower_stays_in_the_snapshot_state)
     ck_assert_ptr_nonnull(SENT(RAFT_SNAPSHOT, 3));
     fixture_fini(&f);
 }
-END_TEST
 
 /* Appends up to 8 are in flight, 6 is acknowledged, the log begins behind 7: if what is in flight is
  * lost, there is no append to begin anew with. */
-START_TEST(lost_appends_that_were_compacted_need_a_snapshot)
+TEST(lost_appends_that_were_compacted_need_a_snapshot)
 {
     for (uint32_t how = 0; how < 4; how++) {
         lead();
@@ -328,11 +317,10 @@ START_TEST(lost_appends_that_were_compacted_need_a_snapshot)
         fixture_fini(&f);
     }
 }
-END_TEST
 
 /* ---- a follower is offered one */
 
-START_TEST(a_snapshot_announcement_counts_as_leader_contact)
+TEST(a_snapshot_announcement_counts_as_leader_contact)
 {
     fixture_init(&f, 3, 0);
     fixture_boot(&f, 4, 0, 0, TERMS(1, 1));
@@ -354,9 +342,8 @@ START_TEST(a_snapshot_announcement_counts_as_leader_contact)
     ck_assert(f.u.what & RAFT_SAVE_VOTE);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(a_follower_fetches_an_announced_snapshot_that_it_lacks)
+TEST(a_follower_fetches_an_announced_snapshot_that_it_lacks)
 {
     follow_2(3);
     fixture_snapshot(&f, 2, 4, 6, 4); /* not that long */
@@ -369,9 +356,8 @@ START_TEST(a_follower_fetches_an_announced_snapshot_that_it_lacks)
     ck_assert_uint_eq(f.u.what, RAFT_FETCH);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(a_follower_that_has_a_snapshots_entries_reports_its_match_index)
+TEST(a_follower_that_has_a_snapshots_entries_reports_its_match_index)
 {
     static const struct {
         raft_index base;
@@ -393,10 +379,9 @@ START_TEST(a_follower_that_has_a_snapshots_entries_reports_its_match_index)
     ck_assert_uint_eq(SENT(RAFT_APPEND_REPLY, 2)->append_reply.match, 4);
     fixture_fini(&f);
 }
-END_TEST
 
 /* What it acknowledges must be durable (the ticket rule). */
-START_TEST(the_reply_to_a_snapshot_announcement_waits_for_the_disk)
+TEST(the_reply_to_a_snapshot_announcement_waits_for_the_disk)
 {
     follow_2(3);
     fixture_append(&f, 2, 4, 5, 3, TERMS(4), 3);
@@ -407,11 +392,10 @@ START_TEST(the_reply_to_a_snapshot_announcement_waits_for_the_disk)
     ck_assert_uint_eq(SENT(RAFT_APPEND_REPLY, 2)->after, ticket);
     fixture_fini(&f);
 }
-END_TEST
 
 /* ---- installing one */
 
-START_TEST(a_snapshot_beyond_the_log_replaces_the_log)
+TEST(a_snapshot_beyond_the_log_replaces_the_log)
 {
     follow_2(3);
     ck_assert_int_eq(fixture_installed(&f, 9, 4), RAFT_OK);
@@ -436,10 +420,9 @@ START_TEST(a_snapshot_beyond_the_log_replaces_the_log)
     ck_assert(f.u.what & RAFT_COMMITTED);
     fixture_fini(&f);
 }
-END_TEST
 
 /* B51, §7: "retain log entries following it"; they may have been acknowledged. */
-START_TEST(entries_after_a_matching_snapshot_are_kept)
+TEST(entries_after_a_matching_snapshot_are_kept)
 {
     follow_2(2);
     ck_assert_int_eq(fixture_installed(&f, 4, 2), RAFT_OK);
@@ -460,9 +443,8 @@ START_TEST(entries_after_a_matching_snapshot_are_kept)
     ck_assert_uint_eq(raft_first_index(f.raft), 6);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(entries_after_a_conflicting_snapshot_are_dropped)
+TEST(entries_after_a_conflicting_snapshot_are_dropped)
 {
     follow_2(2);
     ck_assert_int_eq(fixture_installed(&f, 4, 4), RAFT_OK); /* term 2 here */
@@ -472,10 +454,9 @@ START_TEST(entries_after_a_conflicting_snapshot_are_dropped)
     ck_assert_uint_eq(raft_term_at(f.raft, 5), 0);
     fixture_fini(&f);
 }
-END_TEST
 
 /* B51, B54: late, or installed twice. */
-START_TEST(a_stale_snapshot_is_refused)
+TEST(a_stale_snapshot_is_refused)
 {
     follow_2(4);
     ck_assert_int_eq(fixture_installed(&f, 3, 2), RAFT_INVALID);
@@ -487,18 +468,16 @@ START_TEST(a_stale_snapshot_is_refused)
     ck_assert_uint_eq(f.u.commit, 5);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(a_leader_installs_no_snapshot)
+TEST(a_leader_installs_no_snapshot)
 {
     lead();
     ck_assert_int_eq(fixture_installed(&f, 9, 4), RAFT_INVALID);
     ck_assert_int_eq(f.u.role, RAFT_LEADER);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(a_snapshot_of_a_future_term_is_refused)
+TEST(a_snapshot_of_a_future_term_is_refused)
 {
     follow_2(2);
     ck_assert_int_eq(fixture_installed(&f, 9, 5), RAFT_INVALID);
@@ -508,10 +487,9 @@ START_TEST(a_snapshot_of_a_future_term_is_refused)
     ck_assert_uint_eq(raft_last_index(f.raft), 5);
     fixture_fini(&f);
 }
-END_TEST
 
 /* B3, B4 */
-START_TEST(installing_a_snapshot_changes_neither_term_nor_vote_nor_role)
+TEST(installing_a_snapshot_changes_neither_term_nor_vote_nor_role)
 {
     follow_2(2);
     fixture_installed(&f, 9, 2);
@@ -537,10 +515,9 @@ START_TEST(installing_a_snapshot_changes_neither_term_nor_vote_nor_role)
     ck_assert_uint_eq(SENT(RAFT_APPEND, 2)->append.prev_term, 4);
     fixture_fini(&f);
 }
-END_TEST
 
 /* Its own configuration was an old one: the snapshot's does not contain it. */
-START_TEST(a_candidate_steps_down_if_the_snapshot_removes_its_vote)
+TEST(a_candidate_steps_down_if_the_snapshot_removes_its_vote)
 {
     fixture_init(&f, 3, 0);
     fixture_boot(&f, 4, 0, 0, TERMS(1, 1));
@@ -562,10 +539,9 @@ START_TEST(a_candidate_steps_down_if_the_snapshot_removes_its_vote)
     ck_assert_int_eq(f.u.role, RAFT_FOLLOWER);
     fixture_fini(&f);
 }
-END_TEST
 
 /* B57: waiting for a snapshot takes nothing from a server but the entries. */
-START_TEST(a_server_awaiting_a_snapshot_votes_campaigns_and_accepts_appends)
+TEST(a_server_awaiting_a_snapshot_votes_campaigns_and_accepts_appends)
 {
     follow_2(2);
     fixture_snapshot(&f, 2, 4, 9, 4);
@@ -578,10 +554,9 @@ START_TEST(a_server_awaiting_a_snapshot_votes_campaigns_and_accepts_appends)
     ck_assert_int_eq(fixture_installed(&f, 9, 4), RAFT_INVALID); /* it has come too late */
     fixture_fini(&f);
 }
-END_TEST
 
 /* A term index that has dropped terms (RAFT_RUNS_MAX), too, begins behind its base. */
-START_TEST(a_follower_older_than_the_oldest_tracked_term_gets_a_snapshot)
+TEST(a_follower_older_than_the_oldest_tracked_term_gets_a_snapshot)
 {
     fixture_init(&f, 3, 0);
     fixture_boot(&f, 0, 0, 0, NO_TERMS);
@@ -603,11 +578,10 @@ START_TEST(a_follower_older_than_the_oldest_tracked_term_gets_a_snapshot)
     ck_assert_uint_eq(SENT(RAFT_SNAPSHOT, 3)->snapshot.base_term, 11);
     fixture_fini(&f);
 }
-END_TEST
 
 /* What has been forgotten and is not committed cannot be compared, and what cannot be compared is not
  * dropped: it may have been acknowledged. */
-START_TEST(a_snapshot_that_ends_before_the_oldest_tracked_term_is_refused)
+TEST(a_snapshot_that_ends_before_the_oldest_tracked_term_is_refused)
 {
     fixture_init(&f, 3, 0);
     fixture_boot(&f, 0, 0, 0, NO_TERMS);
@@ -618,40 +592,4 @@ START_TEST(a_snapshot_that_ends_before_the_oldest_tracked_term_is_refused)
     ck_assert(f.u.save.keep);
     ck_assert_uint_eq(raft_last_index(f.raft), RAFT_RUNS_MAX + 10);
     fixture_fini(&f);
-}
-END_TEST
-
-int main(void)
-{
-    const TTest *tests[] = {
-        only_committed_entries_are_compacted,
-        a_fully_compacted_log_campaigns_and_votes_with_the_snapshots_term,
-        a_server_starts_from_a_snapshot,
-        an_append_that_starts_in_the_compacted_log_matches,
-        an_append_beyond_the_end_of_a_compacted_log_is_refused,
-        a_compacted_next_index_needs_a_snapshot,
-        compaction_past_next_index_needs_a_snapshot,
-        a_conflict_at_the_last_compacted_entry_needs_a_snapshot,
-        a_snapshot_is_announced_once_per_heartbeat_and_no_entries_are_sent,
-        replication_resumes_only_when_the_match_index_reaches_the_compacted_index,
-        replication_resumes_after_the_last_entry_of_the_snapshot,
-        an_unreachable_follower_stays_in_the_snapshot_state,
-        lost_appends_that_were_compacted_need_a_snapshot,
-        a_snapshot_announcement_counts_as_leader_contact,
-        a_follower_fetches_an_announced_snapshot_that_it_lacks,
-        a_follower_that_has_a_snapshots_entries_reports_its_match_index,
-        the_reply_to_a_snapshot_announcement_waits_for_the_disk,
-        a_snapshot_beyond_the_log_replaces_the_log,
-        entries_after_a_matching_snapshot_are_kept,
-        entries_after_a_conflicting_snapshot_are_dropped,
-        a_stale_snapshot_is_refused,
-        a_leader_installs_no_snapshot,
-        a_snapshot_of_a_future_term_is_refused,
-        installing_a_snapshot_changes_neither_term_nor_vote_nor_role,
-        a_candidate_steps_down_if_the_snapshot_removes_its_vote,
-        a_server_awaiting_a_snapshot_votes_campaigns_and_accepts_appends,
-        a_follower_older_than_the_oldest_tracked_term_gets_a_snapshot,
-        a_snapshot_that_ends_before_the_oldest_tracked_term_is_refused,
-    };
-    return fixture_main("raft, snapshots", tests, sizeof tests / sizeof tests[0]);
 }

@@ -2,6 +2,7 @@
  * step down (6.2), leader stickiness (4.2.3), reads (6.4), transfer (3.10); and of the paper what
  * Figure 2 does not say: hints (§5.3), the order of writes and messages. */
 #include "raft_fixture.h"
+#include "tests/support/test.h"
 
 #include <stdlib.h>
 
@@ -19,7 +20,7 @@ static void setup(uint32_t voters, raft_term term, raft_index commit, struct ter
 
 /* ---- PreVote, thesis 9.6 */
 
-START_TEST(pre_vote_comes_first_and_changes_nothing)
+TEST(pre_vote_comes_first_and_changes_nothing)
 {
     setup(3, 4, 0, TERMS(1, 4));
     fixture_tick(&f, 200);
@@ -37,11 +38,10 @@ START_TEST(pre_vote_comes_first_and_changes_nothing)
     ck_assert(!SENT(RAFT_VOTE, 2)->vote.pre);
     fixture_fini(&f);
 }
-END_TEST
 
 /* "a server would only increment its term if it first learns from a majority of the cluster that
  * they would be willing to grant the candidate their votes" */
-START_TEST(a_rejected_pre_vote_keeps_the_term)
+TEST(a_rejected_pre_vote_keeps_the_term)
 {
     setup(3, 4, 0, TERMS(4));
     for (uint32_t i = 0; i < 20; i++)
@@ -53,10 +53,9 @@ START_TEST(a_rejected_pre_vote_keeps_the_term)
     ck_assert_uint_eq(f.u.leader, 2);
     fixture_fini(&f);
 }
-END_TEST
 
 /* B6: a grant of a pre-vote is no vote, nor one that was asked for in another term */
-START_TEST(pre_vote_is_not_a_vote)
+TEST(pre_vote_is_not_a_vote)
 {
     setup(3, 1, 0, TERMS(1));
     fixture_tick(&f, 200);
@@ -76,9 +75,8 @@ START_TEST(pre_vote_is_not_a_vote)
     ck_assert_int_eq(f.u.role, RAFT_LEADER);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(pre_vote_is_granted_by_the_rules_of_a_vote)
+TEST(pre_vote_is_granted_by_the_rules_of_a_vote)
 {
     const struct {
         raft_term term, last_term;
@@ -103,10 +101,9 @@ START_TEST(pre_vote_is_granted_by_the_rules_of_a_vote)
         fixture_fini(&f);
     }
 }
-END_TEST
 
 /* B7, B9: the longest log has an old term and asks; the refusal brings it up to date */
-START_TEST(a_pre_vote_rejection_updates_a_stale_term)
+TEST(a_pre_vote_rejection_updates_a_stale_term)
 {
     setup(3, 2, 0, TERMS(2, 2, 2));
     fixture_tick(&f, 200);
@@ -119,10 +116,9 @@ START_TEST(a_pre_vote_rejection_updates_a_stale_term)
     ck_assert_uint_eq(SENT(RAFT_VOTE, 3)->term, 8);
     fixture_fini(&f);
 }
-END_TEST
 
 /* B8: a pre-candidate does not protect the leader that it has given up */
-START_TEST(a_pre_candidate_grants_votes_to_other_candidates)
+TEST(a_pre_candidate_grants_votes_to_other_candidates)
 {
     setup(3, 1, 0, TERMS(1));
     fixture_heartbeat(&f, 3, 1, 0, 0, 0);
@@ -138,13 +134,12 @@ START_TEST(a_pre_candidate_grants_votes_to_other_candidates)
     ck_assert_int_eq(f.u.role, RAFT_FOLLOWER);
     fixture_fini(&f);
 }
-END_TEST
 
 /* ---- leader stickiness, thesis 4.2.3 */
 
 /* "if a server receives a RequestVote request within the minimum election timeout of hearing from
  * a current leader, it does not update its term or grant its vote" */
-START_TEST(vote_requests_are_ignored_while_the_leader_is_alive)
+TEST(vote_requests_are_ignored_while_the_leader_is_alive)
 {
     setup(3, 1, 0, TERMS(1));
     fixture_heartbeat(&f, 3, 1, 0, 0, 0);
@@ -159,10 +154,9 @@ START_TEST(vote_requests_are_ignored_while_the_leader_is_alive)
     ck_assert(SENT(RAFT_VOTE_REPLY, 2)->vote_reply.granted);
     fixture_fini(&f);
 }
-END_TEST
 
 /* Thesis 6.4.1: a leader may be reading by the promise; a higher term takes it not back. */
-START_TEST(leader_stickiness_survives_a_higher_term)
+TEST(leader_stickiness_survives_a_higher_term)
 {
     setup(3, 1, 0, TERMS(1));
     fixture_heartbeat(&f, 3, 1, 0, 0, 0);
@@ -179,10 +173,9 @@ START_TEST(leader_stickiness_survives_a_higher_term)
     ck_assert_uint_eq(f.u.vote, 2);
     fixture_fini(&f);
 }
-END_TEST
 
 /* the same: a restarted server does not remember its promises */
-START_TEST(leader_stickiness_survives_a_restart)
+TEST(leader_stickiness_survives_a_restart)
 {
     setup(3, 1, 0, TERMS(1));
     f.now += 99;
@@ -193,9 +186,8 @@ START_TEST(leader_stickiness_survives_a_restart)
     ck_assert_uint_eq(f.u.vote, 2);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(leaders_ignore_vote_requests)
+TEST(leaders_ignore_vote_requests)
 {
     setup(3, 1, 0, TERMS(1));
     fixture_become_leader(&f);
@@ -209,10 +201,9 @@ START_TEST(leaders_ignore_vote_requests)
     ck_assert_uint_eq(f.u.term, 5);
     fixture_fini(&f);
 }
-END_TEST
 
 /* a server of a higher term reports it to a stale leader, also through a heartbeat */
-START_TEST(a_stale_leader_learns_the_higher_term)
+TEST(a_stale_leader_learns_the_higher_term)
 {
     setup(3, 5, 0, TERMS(1));
     fixture_heartbeat(&f, 2, 3, 1, 1, 4);
@@ -220,10 +211,9 @@ START_TEST(a_stale_leader_learns_the_higher_term)
     ck_assert_uint_eq(f.u.leader, 0);
     fixture_fini(&f);
 }
-END_TEST
 
 /* "a transfer ... can be disregarded by the restriction": with the flag the request is processed */
-START_TEST(a_leadership_transfer_overrides_leader_stickiness)
+TEST(a_leadership_transfer_overrides_leader_stickiness)
 {
     setup(3, 1, 0, TERMS(1));
     fixture_heartbeat(&f, 3, 1, 0, 0, 0);
@@ -235,13 +225,12 @@ START_TEST(a_leadership_transfer_overrides_leader_stickiness)
     ck_assert_uint_eq(f.u.term, 2);
     fixture_fini(&f);
 }
-END_TEST
 
 /* ---- leaders step down, thesis 6.2 */
 
 /* "A leader in Raft steps down if an election timeout elapses without a successful round of
  * heartbeats to a majority of its cluster" */
-START_TEST(a_leader_without_a_majority_steps_down)
+TEST(a_leader_without_a_majority_steps_down)
 {
     setup(5, 1, 0, TERMS(1));
     fixture_become_leader(&f);
@@ -264,9 +253,8 @@ START_TEST(a_leader_without_a_majority_steps_down)
     ck_assert_uint_eq(f.trace_v[RAFT_TRACE_STEP_DOWN][0], RAFT_STEP_DOWN_QUORUM);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(a_leader_with_a_stalled_disk_steps_down)
+TEST(a_leader_with_a_stalled_disk_steps_down)
 {
     setup(3, 1, 0, TERMS(1));
     fixture_become_leader(&f);
@@ -285,9 +273,8 @@ START_TEST(a_leader_with_a_stalled_disk_steps_down)
     ck_assert_int_eq(f.u.role, RAFT_PRECANDIDATE);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(a_candidate_that_has_timed_out_still_counts_the_votes_of_its_term)
+TEST(a_candidate_that_has_timed_out_still_counts_the_votes_of_its_term)
 {
     setup(3, 1, 0, TERMS(1));
     fixture_tick(&f, 200);
@@ -304,7 +291,6 @@ START_TEST(a_candidate_that_has_timed_out_still_counts_the_votes_of_its_term)
     ck_assert_uint_eq(f.u.term, 2);
     fixture_fini(&f);
 }
-END_TEST
 
 static void measure(uint32_t round_trip_ms, uint32_t write_ms)
 {
@@ -317,7 +303,7 @@ static void must_wait(raft_msec min_ms, raft_msec max_ms)
     ck_assert_uint_le(f.u.deadline, f.now + max_ms);
 }
 
-START_TEST(a_deposed_leader_waits_for_the_election_even_if_it_refuses_its_vote)
+TEST(a_deposed_leader_waits_for_the_election_even_if_it_refuses_its_vote)
 {
     fixture_init(&f, 3, 0);
     fixture_boot(&f, 1, 0, 0, TERMS(1));
@@ -328,9 +314,8 @@ START_TEST(a_deposed_leader_waits_for_the_election_even_if_it_refuses_its_vote)
     must_wait(4000, 8000);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(latencies_stretch_the_timers_but_not_the_promise)
+TEST(latencies_stretch_the_timers_but_not_the_promise)
 {
     setup(3, 1, 0, TERMS(1));
     measure(0, 2000);
@@ -348,9 +333,8 @@ START_TEST(latencies_stretch_the_timers_but_not_the_promise)
     must_wait(100, 200);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(of_crossing_pre_votes_the_lower_id_wins_for_one_round_trip)
+TEST(of_crossing_pre_votes_the_lower_id_wins_for_one_round_trip)
 {
     setup(3, 1, 0, TERMS(1));
     measure(300, 0);
@@ -366,9 +350,8 @@ START_TEST(of_crossing_pre_votes_the_lower_id_wins_for_one_round_trip)
     ck_assert(SENT(RAFT_VOTE_REPLY, 2)->vote_reply.granted);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(a_candidate_does_not_queue_elections_behind_a_slow_disk)
+TEST(a_candidate_does_not_queue_elections_behind_a_slow_disk)
 {
     fixture_init(&f, 1, 0);
     fixture_boot(&f, 1, 0, 0, TERMS(1));
@@ -381,11 +364,10 @@ START_TEST(a_candidate_does_not_queue_elections_behind_a_slow_disk)
     ck_assert_int_eq(f.u.role, RAFT_LEADER);
     fixture_fini(&f);
 }
-END_TEST
 
 /* ---- alone, and learners */
 
-START_TEST(a_single_voter_leads_at_its_first_tick)
+TEST(a_single_voter_leads_at_its_first_tick)
 {
     fixture_init(&f, 1, 0);
     f.config.pre_vote = f.config.check_quorum = true;
@@ -409,10 +391,9 @@ START_TEST(a_single_voter_leads_at_its_first_tick)
     ck_assert_int_eq(f.u.role, RAFT_LEADER);
     fixture_fini(&f);
 }
-END_TEST
 
 /* B12, B27 */
-START_TEST(learners_replicate_but_do_not_count)
+TEST(learners_replicate_but_do_not_count)
 {
     fixture_init(&f, 3, 1);
     f.config.self = 4;
@@ -439,7 +420,6 @@ START_TEST(learners_replicate_but_do_not_count)
     ck_assert(SENT(RAFT_VOTE_REPLY, 3)->vote_reply.granted);
     fixture_fini(&f);
 }
-END_TEST
 
 /* ---- reads, thesis 6.4 */
 
@@ -454,7 +434,7 @@ static void lead_and_commit(uint32_t voters)
     ck_assert_uint_eq(f.u.commit, 2);
 }
 
-START_TEST(a_read_waits_for_a_new_heartbeat_round)
+TEST(a_read_waits_for_a_new_heartbeat_round)
 {
     lead_and_commit(5);
     fixture_tick(&f, 10);
@@ -475,10 +455,9 @@ START_TEST(a_read_waits_for_a_new_heartbeat_round)
     ck_assert_uint_eq(f.u.reads[0].index, 2);
     fixture_fini(&f);
 }
-END_TEST
 
 /* B39: the index is the one of when it was asked; later commits do not delay the read */
-START_TEST(later_commits_do_not_change_a_read_index)
+TEST(later_commits_do_not_change_a_read_index)
 {
     lead_and_commit(3);
     fixture_read(&f, 1);
@@ -497,10 +476,9 @@ START_TEST(later_commits_do_not_change_a_read_index)
     ck_assert_uint_eq(f.u.reads[0].index, 3);
     fixture_fini(&f);
 }
-END_TEST
 
 /* B38: "If the leader has not yet marked an entry from its current term committed, it waits" */
-START_TEST(a_read_waits_for_a_commit_in_the_current_term)
+TEST(a_read_waits_for_a_commit_in_the_current_term)
 {
     setup(3, 1, 1, TERMS(1, 1));
     fixture_become_leader(&f);
@@ -523,9 +501,8 @@ START_TEST(a_read_waits_for_a_commit_in_the_current_term)
     }
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(reads_fail_when_leadership_is_lost)
+TEST(reads_fail_when_leadership_is_lost)
 {
     lead_and_commit(3);
     fixture_read(&f, 1);
@@ -551,9 +528,8 @@ START_TEST(reads_fail_when_leadership_is_lost)
     ck_assert_uint_eq(f.u.n_reads, 0);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(pending_reads_are_limited)
+TEST(pending_reads_are_limited)
 {
     lead_and_commit(3);
     for (uint64_t i = 0; i < RAFT_READS_MAX; i++)
@@ -564,11 +540,10 @@ START_TEST(pending_reads_are_limited)
     ck_assert_uint_eq(f.u.n_reads, RAFT_READS_MAX);
     fixture_fini(&f);
 }
-END_TEST
 
 /* ---- transfer, thesis 3.10 */
 
-START_TEST(a_leadership_transfer_waits_until_the_target_has_caught_up)
+TEST(a_leadership_transfer_waits_until_the_target_has_caught_up)
 {
     lead_and_commit(3);
     fixture_accept(&f, 3, 2);
@@ -585,11 +560,10 @@ START_TEST(a_leadership_transfer_waits_until_the_target_has_caught_up)
     ck_assert_uint_eq(fixture_count(&f, RAFT_TIMEOUT_NOW), 0); /* once */
     fixture_fini(&f);
 }
-END_TEST
 
 /* "If leadership transfer does not complete after about an election timeout, the prior leader
  * aborts the transfer and resumes accepting client requests" */
-START_TEST(a_leadership_transfer_is_aborted_after_a_timeout)
+TEST(a_leadership_transfer_is_aborted_after_a_timeout)
 {
     lead_and_commit(3);
     fixture_transfer(&f, 2);
@@ -603,9 +577,8 @@ START_TEST(a_leadership_transfer_is_aborted_after_a_timeout)
     ck_assert_int_eq(fixture_propose(&f, 1), RAFT_OK);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(a_leadership_transfer_without_a_target_picks_the_most_advanced_voter)
+TEST(a_leadership_transfer_without_a_target_picks_the_most_advanced_voter)
 {
     lead_and_commit(5);
     fixture_propose(&f, 2);
@@ -620,9 +593,8 @@ START_TEST(a_leadership_transfer_without_a_target_picks_the_most_advanced_voter)
     ck_assert_int_eq(fixture_propose(&f, 1), RAFT_OK);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(timeout_now_starts_an_election_immediately)
+TEST(timeout_now_starts_an_election_immediately)
 {
     setup(3, 2, 0, TERMS(1));
     fixture_heartbeat(&f, 2, 2, 0, 0, 0);
@@ -641,42 +613,4 @@ START_TEST(timeout_now_starts_an_election_immediately)
     fixture_recv(&f, msg, NO_TERMS);
     ck_assert_int_eq(f.u.role, RAFT_FOLLOWER);
     fixture_fini(&f);
-}
-END_TEST
-
-int main(void)
-{
-    const TTest *tests[] = {
-        pre_vote_comes_first_and_changes_nothing,
-        a_rejected_pre_vote_keeps_the_term,
-        pre_vote_is_not_a_vote,
-        pre_vote_is_granted_by_the_rules_of_a_vote,
-        a_pre_vote_rejection_updates_a_stale_term,
-        a_pre_candidate_grants_votes_to_other_candidates,
-        vote_requests_are_ignored_while_the_leader_is_alive,
-        leader_stickiness_survives_a_higher_term,
-        leader_stickiness_survives_a_restart,
-        leaders_ignore_vote_requests,
-        a_stale_leader_learns_the_higher_term,
-        a_leadership_transfer_overrides_leader_stickiness,
-        a_leader_without_a_majority_steps_down,
-        a_leader_with_a_stalled_disk_steps_down,
-        a_deposed_leader_waits_for_the_election_even_if_it_refuses_its_vote,
-        a_candidate_that_has_timed_out_still_counts_the_votes_of_its_term,
-        latencies_stretch_the_timers_but_not_the_promise,
-        of_crossing_pre_votes_the_lower_id_wins_for_one_round_trip,
-        a_candidate_does_not_queue_elections_behind_a_slow_disk,
-        a_single_voter_leads_at_its_first_tick,
-        learners_replicate_but_do_not_count,
-        a_read_waits_for_a_new_heartbeat_round,
-        later_commits_do_not_change_a_read_index,
-        a_read_waits_for_a_commit_in_the_current_term,
-        reads_fail_when_leadership_is_lost,
-        pending_reads_are_limited,
-        a_leadership_transfer_waits_until_the_target_has_caught_up,
-        a_leadership_transfer_is_aborted_after_a_timeout,
-        a_leadership_transfer_without_a_target_picks_the_most_advanced_voter,
-        timeout_now_starts_an_election_immediately,
-    };
-    return fixture_main("raft, thesis", tests, sizeof tests / sizeof tests[0]);
 }

@@ -1,5 +1,6 @@
 /* test_witness.c - one test for each sentence of the rules in docs/internals/WITNESS.md. */
 #include "tests/raft/raft_fixture.h"
+#include "tests/support/test.h"
 
 enum { TIMEOUT_MS = 200, HEARTBEAT_MS = 10 };
 
@@ -51,7 +52,7 @@ static void lead_with_marks(void)
     ck_assert_uint_eq(mark_to(3), 3);
 }
 
-START_TEST(rule_1_it_votes_only_for_a_log_that_reaches_its_mark)
+TEST(rule_1_it_votes_only_for_a_log_that_reaches_its_mark)
 {
     start_witness((struct raft_position){ 6, 2 });
     ck_assert(!votes_for(5, 2));
@@ -60,9 +61,8 @@ START_TEST(rule_1_it_votes_only_for_a_log_that_reaches_its_mark)
     ck_assert(votes_for(4, 3));
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(rule_2_a_mark_is_durable_before_it_is_acknowledged)
+TEST(rule_2_a_mark_is_durable_before_it_is_acknowledged)
 {
     start_witness((struct raft_position){ 0 });
     fixture_heartbeat(&f, 2, 2, 1, 2, 1);
@@ -76,9 +76,8 @@ START_TEST(rule_2_a_mark_is_durable_before_it_is_acknowledged)
     }
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(rule_2_the_mark_never_falls)
+TEST(rule_2_the_mark_never_falls)
 {
     start_witness((struct raft_position){ 6, 2 });
     receive_mark(2, 4);
@@ -88,9 +87,8 @@ START_TEST(rule_2_the_mark_never_falls)
     ck_assert(!votes_for(5, 2));
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(rule_2_it_keeps_its_promise_like_any_follower)
+TEST(rule_2_it_keeps_its_promise_like_any_follower)
 {
     start_witness((struct raft_position){ 0 });
     f.config.check_quorum = true;
@@ -101,9 +99,8 @@ START_TEST(rule_2_it_keeps_its_promise_like_any_follower)
     ck_assert_uint_eq(f.u.term, 2);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(rule_3_only_an_entry_that_the_mark_would_commit_is_marked)
+TEST(rule_3_only_an_entry_that_the_mark_would_commit_is_marked)
 {
     fixture_lead(&f, "1v 2v 3v 4v 5vw");
     fixture_unreachable(&f, 3);
@@ -118,9 +115,8 @@ START_TEST(rule_3_only_an_entry_that_the_mark_would_commit_is_marked)
     ck_assert_uint_eq(f.u.commit, 3);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(rule_3_no_entry_of_an_older_term_is_marked)
+TEST(rule_3_no_entry_of_an_older_term_is_marked)
 {
     fixture_init(&f, 3, 0);
     f.members.at[2].witness = true;
@@ -133,9 +129,8 @@ START_TEST(rule_3_no_entry_of_an_older_term_is_marked)
     ck_assert_uint_eq(mark_to(3), 3);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(rule_3_a_joint_configuration_needs_both_witnesses)
+TEST(rule_3_a_joint_configuration_needs_both_witnesses)
 {
     fixture_lead(&f, "1v 2v 3vw 4w");
     fixture_unreachable(&f, 2);
@@ -149,9 +144,8 @@ START_TEST(rule_3_a_joint_configuration_needs_both_witnesses)
     ck_assert_uint_eq(fixture_count(&f, RAFT_APPEND), 0);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(rule_4_nothing_is_marked_while_the_other_node_makes_progress)
+TEST(rule_4_nothing_is_marked_while_the_other_node_makes_progress)
 {
     fixture_lead(&f, "1v 2v 3vw");
     store(10);
@@ -164,9 +158,8 @@ START_TEST(rule_4_nothing_is_marked_while_the_other_node_makes_progress)
     ck_assert_ptr_null(fixture_sent(&f, RAFT_HEARTBEAT, 3));
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(rule_4_a_node_that_answers_but_stores_nothing_is_bypassed)
+TEST(rule_4_a_node_that_answers_but_stores_nothing_is_bypassed)
 {
     fixture_lead(&f, "1v 2v 3vw");
     store(1);
@@ -179,9 +172,8 @@ START_TEST(rule_4_a_node_that_answers_but_stores_nothing_is_bypassed)
     ck_assert(fixture_sent(&f, RAFT_HEARTBEAT, 3)->heartbeat.fewer_copies);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(rule_4_marks_stop_when_the_node_has_caught_up)
+TEST(rule_4_marks_stop_when_the_node_has_caught_up)
 {
     lead_with_marks();
     store(1);
@@ -193,10 +185,9 @@ START_TEST(rule_4_marks_stop_when_the_node_has_caught_up)
     ck_assert(!f.u.fewer_copies);
     fixture_fini(&f);
 }
-END_TEST
 
 /* In each period, server 2 stores ten entries and the leader `added` more. */
-START_TEST(rule_4_marks_stop_for_a_steady_node_that_does_not_catch_up)
+TEST(rule_4_marks_stop_for_a_steady_node_that_does_not_catch_up)
 {
     const struct {
         uint32_t period_ms, added;
@@ -217,9 +208,8 @@ START_TEST(rule_4_marks_stop_for_a_steady_node_that_does_not_catch_up)
         fixture_fini(&f);
     }
 }
-END_TEST
 
-START_TEST(rule_5_without_a_leader_it_stores_its_mark_when_due_or_when_it_refuses)
+TEST(rule_5_without_a_leader_it_stores_its_mark_when_due_or_when_it_refuses)
 {
     start_witness((struct raft_position){ 0 });
     fixture_heartbeat(&f, 2, 2, 1, 2, 1);
@@ -235,9 +225,8 @@ START_TEST(rule_5_without_a_leader_it_stores_its_mark_when_due_or_when_it_refuse
     ck_assert(f.u.what & RAFT_SAVE_MARK);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(rule_5_it_refuses_an_old_copy_and_writes_once_a_minute)
+TEST(rule_5_it_refuses_an_old_copy_and_writes_once_a_minute)
 {
     uint32_t writes = 0;
     start_witness((struct raft_position){ 0 });
@@ -251,9 +240,8 @@ START_TEST(rule_5_it_refuses_an_old_copy_and_writes_once_a_minute)
     ck_assert(votes_for(180, 2));
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(a_lost_mark_is_repeated)
+TEST(a_lost_mark_is_repeated)
 {
     lead_with_marks();
     fixture_tick(&f, HEARTBEAT_MS);
@@ -261,9 +249,8 @@ START_TEST(a_lost_mark_is_repeated)
     ck_assert_uint_eq(mark_to(3), 3);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(a_witness_never_campaigns_and_takes_no_data)
+TEST(a_witness_never_campaigns_and_takes_no_data)
 {
     start_witness((struct raft_position){ 0 });
     fixture_tick(&f, 10 * TIMEOUT_MS);
@@ -273,9 +260,8 @@ START_TEST(a_witness_never_campaigns_and_takes_no_data)
     ck_assert_int_eq(fixture_snapshot(&f, 2, 2, 5, 2), RAFT_INVALID);
     fixture_fini(&f);
 }
-END_TEST
 
-START_TEST(the_kinds_of_members_are_not_interchangeable)
+TEST(the_kinds_of_members_are_not_interchangeable)
 {
     fixture_lead(&f, "1v 2v 3vw");
     ck_assert_int_eq(receive_mark(3, 9), RAFT_INVALID);
@@ -285,28 +271,4 @@ START_TEST(the_kinds_of_members_are_not_interchangeable)
     ck_assert_int_eq(fixture_change(&f, "1v 3v"), RAFT_INVALID);
     ck_assert_int_eq(fixture_change(&f, "1v 2vw"), RAFT_INVALID);
     fixture_fini(&f);
-}
-END_TEST
-
-int main(void)
-{
-    const struct TTest *const tests[] = {
-        rule_1_it_votes_only_for_a_log_that_reaches_its_mark,
-        rule_2_a_mark_is_durable_before_it_is_acknowledged,
-        rule_2_the_mark_never_falls,
-        rule_2_it_keeps_its_promise_like_any_follower,
-        rule_3_only_an_entry_that_the_mark_would_commit_is_marked,
-        rule_3_no_entry_of_an_older_term_is_marked,
-        rule_3_a_joint_configuration_needs_both_witnesses,
-        rule_4_nothing_is_marked_while_the_other_node_makes_progress,
-        rule_4_a_node_that_answers_but_stores_nothing_is_bypassed,
-        rule_4_marks_stop_when_the_node_has_caught_up,
-        rule_4_marks_stop_for_a_steady_node_that_does_not_catch_up,
-        rule_5_without_a_leader_it_stores_its_mark_when_due_or_when_it_refuses,
-        rule_5_it_refuses_an_old_copy_and_writes_once_a_minute,
-        a_lost_mark_is_repeated,
-        a_witness_never_campaigns_and_takes_no_data,
-        the_kinds_of_members_are_not_interchangeable,
-    };
-    return fixture_main("raft, witness", tests, sizeof tests / sizeof tests[0]);
 }

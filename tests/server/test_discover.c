@@ -1,11 +1,11 @@
 /* test_discover.c - the rules of discovery: single rounds, and thousands of random scenarios with
  * changing lookups, late or lost replies, and nodes that see different sets. */
 #include "src/server/bootstrap/discover.h"
+#include "tests/support/test.h"
 
 #include <holdfast/node_identity.h>
 #include <holdfast/raft.h>
 
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -86,7 +86,9 @@ static void see_all_wait(const char *nodes, const char *ready)
     }
 }
 
-START_TEST(bootstrap_needs_two_equal_dns_lookups_and_all_nodes_ready)
+TEST_SETTINGS(.timeout_s = 600);
+
+TEST(bootstrap_needs_two_equal_dns_lookups_and_all_nodes_ready)
 {
     begin_scenario(3);
     see_all_wait("123", "");
@@ -102,9 +104,8 @@ START_TEST(bootstrap_needs_two_equal_dns_lookups_and_all_nodes_ready)
     see_all_wait("123", "123");
     ck_assert_int_eq(decide(), DISCOVERY_BOOTSTRAP);
 }
-END_TEST
 
-START_TEST(a_changed_dns_result_must_be_confirmed_again)
+TEST(a_changed_dns_result_must_be_confirmed_again)
 {
     begin_scenario(2);
     see_all_wait("12", "");
@@ -116,9 +117,8 @@ START_TEST(a_changed_dns_result_must_be_confirmed_again)
     see_all_wait("12", "");
     ck_waits("ready to form");
 }
-END_TEST
 
-START_TEST(the_reason_for_waiting_is_reported)
+TEST(the_reason_for_waiting_is_reported)
 {
     begin_scenario(3);
     see_all_wait("1", "");
@@ -137,9 +137,8 @@ START_TEST(the_reason_for_waiting_is_reported)
     memcpy(round_now.replies[1].raft_addr, "n3:1", 5);
     ck_waits("two of the addresses");
 }
-END_TEST
 
-START_TEST(without_an_expected_cluster_size_a_node_only_joins)
+TEST(without_an_expected_cluster_size_a_node_only_joins)
 {
     begin_scenario(0);
     for (int i = 0; i < 5; i++) {
@@ -151,9 +150,8 @@ START_TEST(without_an_expected_cluster_size_a_node_only_joins)
     add_member_reply(2, "2");
     ck_assert_int_eq(decide(), DISCOVERY_JOIN);
 }
-END_TEST
 
-START_TEST(a_single_node_bootstraps_only_if_one_is_expected)
+TEST(a_single_node_bootstraps_only_if_one_is_expected)
 {
     begin_scenario(1);
     see_all_wait("1", "");
@@ -163,9 +161,8 @@ START_TEST(a_single_node_bootstraps_only_if_one_is_expected)
     see_all_wait("1", "");
     ck_assert_int_eq(decide(), DISCOVERY_BOOTSTRAP);
 }
-END_TEST
 
-START_TEST(an_existing_cluster_is_joined)
+TEST(an_existing_cluster_is_joined)
 {
     begin_scenario(3);
     see("123");
@@ -174,9 +171,8 @@ START_TEST(an_existing_cluster_is_joined)
     add_member_reply(3, "345");
     ck_assert_int_eq(decide(), DISCOVERY_JOIN);
 }
-END_TEST
 
-START_TEST(a_late_initial_member_bootstraps_with_the_same_member_set)
+TEST(a_late_initial_member_bootstraps_with_the_same_member_set)
 {
     begin_scenario(3);
     see("1234"); /* what DNS shows does not matter */
@@ -191,9 +187,8 @@ START_TEST(a_late_initial_member_bootstraps_with_the_same_member_set)
     add_member_reply(3, "123")->vacant = true;
     ck_assert_int_eq(decide(), DISCOVERY_BOOTSTRAP);
 }
-END_TEST
 
-START_TEST(a_former_member_does_not_bootstrap_again)
+TEST(a_former_member_does_not_bootstrap_again)
 {
     begin_scenario(3);
     see("123");
@@ -202,9 +197,8 @@ START_TEST(a_former_member_does_not_bootstrap_again)
     add_member_reply(3, "123");
     ck_assert_int_eq(decide(), DISCOVERY_JOIN); /* which the cluster refuses: the place is taken */
 }
-END_TEST
 
-START_TEST(a_ready_node_switches_member_sets_only_after_enough_others_confirm)
+TEST(a_ready_node_switches_member_sets_only_after_enough_others_confirm)
 {
     begin_scenario(3);
     see_all_wait("123", "");
@@ -224,7 +218,6 @@ START_TEST(a_ready_node_switches_member_sets_only_after_enough_others_confirm)
     ck_waits("ready to form");
     ck_assert_str_eq(discovery.ready.at[2], "n4:1");
 }
-END_TEST
 
 /* ---- scenarios */
 
@@ -384,7 +377,7 @@ static void show_all(const char *view)
         strcpy(players[i].view, view);
 }
 
-START_TEST(two_clusters_that_share_a_node_never_both_bootstrap)
+TEST(two_clusters_that_share_a_node_never_both_bootstrap)
 {
     begun_stories = promises_left = 0;
     for (unsigned scenario = 1; scenario <= SCENARIOS; scenario++) {
@@ -420,29 +413,4 @@ START_TEST(two_clusters_that_share_a_node_never_both_bootstrap)
     }
     ck_assert_uint_gt(begun_stories, SCENARIOS / 10); /* else nothing was shown */
     ck_assert_uint_gt(promises_left, SCENARIOS / 10);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("discover");
-    TCase *rounds = tcase_create("rounds"), *scenarios = tcase_create("stories");
-    tcase_add_test(rounds, bootstrap_needs_two_equal_dns_lookups_and_all_nodes_ready);
-    tcase_add_test(rounds, a_changed_dns_result_must_be_confirmed_again);
-    tcase_add_test(rounds, the_reason_for_waiting_is_reported);
-    tcase_add_test(rounds, without_an_expected_cluster_size_a_node_only_joins);
-    tcase_add_test(rounds, a_single_node_bootstraps_only_if_one_is_expected);
-    tcase_add_test(rounds, an_existing_cluster_is_joined);
-    tcase_add_test(rounds, a_late_initial_member_bootstraps_with_the_same_member_set);
-    tcase_add_test(rounds, a_former_member_does_not_bootstrap_again);
-    tcase_add_test(rounds, a_ready_node_switches_member_sets_only_after_enough_others_confirm);
-    tcase_add_test(scenarios, two_clusters_that_share_a_node_never_both_bootstrap);
-    tcase_set_timeout(scenarios, 600); /* sanitizers take their time */
-    suite_add_tcase(suite, rounds);
-    suite_add_tcase(suite, scenarios);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

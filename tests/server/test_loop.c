@@ -1,7 +1,7 @@
 /* test_loop.c - scheduling and shutdown of the server's event loop. */
 #include "src/server/loop.h"
+#include "tests/support/test.h"
 
-#include <check.h>
 #include <event2/bufferevent.h>
 #include <event2/event.h>
 #include <stdlib.h>
@@ -39,7 +39,9 @@ static void on_client(int fd, short what, void *arg)
     node->served++;
 }
 
-START_TEST(clients_are_served_between_slices_that_overrun_a_deadline)
+TEST_SETTINGS(.timeout_s = 600);
+
+TEST(clients_are_served_between_slices_that_overrun_a_deadline)
 {
     struct loop loop;
     int ends[2];
@@ -59,7 +61,6 @@ START_TEST(clients_are_served_between_slices_that_overrun_a_deadline)
     close(ends[0]);
     close(ends[1]);
 }
-END_TEST
 
 static void on_read(struct bufferevent *bev, void *arg)
 {
@@ -68,7 +69,7 @@ static void on_read(struct bufferevent *bev, void *arg)
 }
 
 /* As when a peer's data arrives in the iteration in which the node stops. */
-START_TEST(a_connection_with_a_deferred_callback_is_released)
+TEST(a_connection_with_a_deferred_callback_is_released)
 {
     struct loop loop;
     int ends[2];
@@ -83,20 +84,4 @@ START_TEST(a_connection_with_a_deferred_callback_is_released)
     loop_fini(&loop);
     ck_assert_int_eq(read(ends[1], &byte, 1), 0);
     close(ends[1]);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("loop");
-    TCase *all = tcase_create("all");
-    tcase_add_test(all, clients_are_served_between_slices_that_overrun_a_deadline);
-    tcase_add_test(all, a_connection_with_a_deferred_callback_is_released);
-    tcase_set_timeout(all, 600); /* sanitizers take their time */
-    suite_add_tcase(suite, all);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -1,8 +1,9 @@
 /* test_options.c - the options of `holdfast server`: their sources, precedence and error
  * messages. */
+#include "tests/support/test.h"
+
 #include <holdfast/options.h>
 
-#include <check.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -62,7 +63,9 @@ static void no_config(void)
         ck_assert_ptr_nonnull(strstr(why, sentence) ? why : (fprintf(stderr, "said: %s\n", why), NULL)); \
     } while (0)
 
-START_TEST(the_defaults_give_a_single_node_cluster)
+TEST_SETTINGS(.tear_down = no_config);
+
+TEST(the_defaults_give_a_single_node_cluster)
 {
     ck_assert_msg(load(NULL), "%s", why);
     ck_assert_str_eq(options.id, "node1");
@@ -76,9 +79,8 @@ START_TEST(the_defaults_give_a_single_node_cluster)
     ck_assert_uint_eq(options.batch_entries, 100);
     ck_assert(!options.redirect);
 }
-END_TEST
 
-START_TEST(flags_are_accepted_with_one_dash)
+TEST(flags_are_accepted_with_one_dash)
 {
     ck_assert_msg(load("-id=node1", "-raft-addr=localhost:9001", "-http-addr=localhost:8001",
                        "-data-dir=./data", "-peers=localhost:9002,localhost:9003", NULL), "%s", why);
@@ -86,34 +88,30 @@ START_TEST(flags_are_accepted_with_one_dash)
     ck_assert_str_eq(options.peers.at[0], "localhost:9002");
     ck_assert_str_eq(options.peers.at[1], "localhost:9003");
 }
-END_TEST
 
-START_TEST(the_nodes_own_address_is_dropped_from_its_peers)
+TEST(the_nodes_own_address_is_dropped_from_its_peers)
 {
     ck_assert_msg(load("--peers=localhost:9001,localhost:9002, LOCALHOST:9003", NULL), "%s", why);
     ck_assert_uint_eq(options.peers.n, 2);
     ck_assert_str_eq(options.peers.at[0], "localhost:9002");
     ck_assert_str_eq(options.peers.at[1], "localhost:9003");
 }
-END_TEST
 
-START_TEST(listen_and_advertised_addresses_may_differ)
+TEST(listen_and_advertised_addresses_may_differ)
 {
     ck_assert_msg(load("--http-addr=db1:8155", "--http-listen=0.0.0.0:8001", NULL), "%s", why);
     ck_assert_str_eq(options.http_addr, "db1:8155");
     ck_assert_str_eq(options.http_listen, "0.0.0.0:8001");
     ck_assert_str_eq(options.raft_listen, "localhost:9001");
 }
-END_TEST
 
-START_TEST(an_empty_list_of_peers_is_one_node)
+TEST(an_empty_list_of_peers_is_one_node)
 {
     ck_assert_msg(load("--peers=", NULL), "%s", why);
     ck_assert_uint_eq(options.peers.n, 0);
 }
-END_TEST
 
-START_TEST(values_that_would_be_capped_or_ignored_are_refused)
+TEST(values_that_would_be_capped_or_ignored_are_refused)
 {
     ck_assert_msg(load("--write-buffer=640MiB", NULL), "%s", why);
     ck_refused("from 8MiB to 640MiB", "--write-buffer=641MiB", NULL);
@@ -130,9 +128,8 @@ START_TEST(values_that_would_be_capped_or_ignored_are_refused)
     ck_refused("--allow-origin is repeated", "--allow-origin=http://a", "--allow-origin=http://b", NULL);
     ck_refused("--optional is repeated", "--optional=auth", "--optional=peer-tls", NULL);
 }
-END_TEST
 
-START_TEST(errors_for_invalid_values_name_the_valid_ones)
+TEST(errors_for_invalid_values_name_the_valid_ones)
 {
     ck_refused("did you mean --election-timeout?", "--election-timeot=1s", NULL);
     ck_refused("write-buffer is above memory", "--memory=64MiB", "--write-buffer=65MiB", NULL);
@@ -169,9 +166,8 @@ START_TEST(errors_for_invalid_values_name_the_valid_ones)
     ck_refused("not a size", "--log-map-size=big", NULL);
     ck_refused("above max-timeout", "--timeout=90s", NULL);
 }
-END_TEST
 
-START_TEST(discovery_sources_are_parsed)
+TEST(discovery_sources_are_parsed)
 {
     ck_assert_msg(load("--discover=dns:holdfast.default.svc:9001", "--expect=3", NULL), "%s", why);
     ck_assert_int_eq(options.discover.kind, DISCOVER_DNS);
@@ -198,17 +194,15 @@ START_TEST(discovery_sources_are_parsed)
     ck_refused("not an IPv4 address", "--discover=dns:a:1", "--dns-server=localhost:53", NULL);
     ck_refused("cannot create a cluster", "--discover=dns:a:1", "--expect=3", "--learner", NULL);
 }
-END_TEST
 
-START_TEST(more_than_seven_members_are_refused)
+TEST(more_than_seven_members_are_refused)
 {
     const char *six = "--peers=a:1,b:1,c:1,d:1,e:1,f:1";
     ck_assert_msg(load(six, NULL), "%s", why);
     ck_refused("at most 7", "--peers=a:1,b:1,c:1,d:1,e:1,f:1,g:1", NULL);
 }
-END_TEST
 
-START_TEST(durations_and_sizes_are_parsed)
+TEST(durations_and_sizes_are_parsed)
 {
     ck_refused("out of range", "--election-timeout=1-2s", "--flush-interval=2m", NULL);
     ck_assert_msg(load("--election-timeout=1s-1500ms", "--flush-interval=1m",
@@ -229,9 +223,8 @@ START_TEST(durations_and_sizes_are_parsed)
     ck_refused("out of range", "--log-map-size=1MiB", NULL);
     ck_refused("not a size", "--log-map-size=99999999TiB", NULL);
 }
-END_TEST
 
-START_TEST(units_of_sizes_mean_the_same_however_written)
+TEST(units_of_sizes_mean_the_same_however_written)
 {
     static const char *const eight[] = { "8G", "8GB", "8GiB", "8g", "8192M", "8192MB", "8388608K",
                                          "8388608KiB", "8589934592", "8Gi", "8192Mi", "8.0GiB" };
@@ -250,17 +243,15 @@ START_TEST(units_of_sizes_mean_the_same_however_written)
     ck_refused("not a size", "--quota=1.GiB", NULL);
     ck_refused("not a size", "--quota=.5GiB", NULL);
 }
-END_TEST
 
-START_TEST(http_threads_follow_the_processors)
+TEST(http_threads_follow_the_processors)
 {
     static const uint64_t threads[] = { 0, 0, 0, 1, 2, 2, 3, 3, 4, 4, 4 };
     for (size_t n = 0; n < sizeof threads / sizeof threads[0]; n++)
         ck_assert_uint_eq(options_default_http_threads(n), threads[n]);
 }
-END_TEST
 
-START_TEST(flags_override_the_environment_which_overrides_the_file)
+TEST(flags_override_the_environment_which_overrides_the_file)
 {
     with_config("id = filed\nhttp-addr = localhost:7001\nraft-addr = localhost:7002\n");
     setenv("HOLDFAST_HTTP_ADDR", "localhost:7003", 1);
@@ -274,9 +265,8 @@ START_TEST(flags_override_the_environment_which_overrides_the_file)
     setenv("HOLDFAST_HTTP_ADDR", "nonsense", 1);
     ck_refused("HOLDFAST_HTTP_ADDR: http-addr:", flag, NULL);
 }
-END_TEST
 
-START_TEST(a_former_name_is_accepted_everywhere)
+TEST(a_former_name_is_accepted_everywhere)
 {
     char flag[80];
     with_config("cache-size = 9MiB\n");
@@ -290,9 +280,8 @@ START_TEST(a_former_name_is_accepted_everywhere)
     ck_assert_uint_eq(options.cache_bytes, 11 << 20);
     unsetenv("HOLDFAST_CACHE_SIZE");
 }
-END_TEST
 
-START_TEST(the_join_flag_overrides_lower_priority_peers_and_discover_flags)
+LOOP_TEST(the_join_flag_overrides_lower_priority_peers_and_discover_flags, 0, 2)
 {
     with_config(_i == 0 ? "peers = a:1, b:1\n"
                         : "discover = dns:a:1\nexpect = 3\ndns-server = 10.0.0.1:53\n");
@@ -308,9 +297,8 @@ START_TEST(the_join_flag_overrides_lower_priority_peers_and_discover_flags)
     ck_refused("only one of them", NULL);
     ck_assert_msg(load("--join=c:1", NULL), "%s", why);
 }
-END_TEST
 
-START_TEST(a_configuration_file_may_have_comments_and_blank_lines)
+TEST(a_configuration_file_may_have_comments_and_blank_lines)
 {
     with_config("# a node\n\n  id=n#1.x   # not a name\n");
     char flag[80], sentence[120];
@@ -322,9 +310,8 @@ START_TEST(a_configuration_file_may_have_comments_and_blank_lines)
     ck_assert_str_eq(options.id, "n1");
     ck_assert(options.redirect);
 }
-END_TEST
 
-START_TEST(an_invalid_line_of_the_file_is_reported)
+TEST(an_invalid_line_of_the_file_is_reported)
 {
     with_config("id = n1\nheartbeat-intervall = 20ms\n");
     char flag[80], sentence[200];
@@ -338,9 +325,8 @@ START_TEST(an_invalid_line_of_the_file_is_reported)
     ck_refused("cannot load another", flag, NULL);
     ck_refused("cannot read the configuration file", "--config=/nonexistent/file", NULL);
 }
-END_TEST
 
-START_TEST(flags_and_arguments_may_be_mixed)
+TEST(flags_and_arguments_may_be_mixed)
 {
     static const struct flag table[] = {
         { "count", "N", "", flag_count, .at = 0, .max = 9 },
@@ -366,9 +352,8 @@ START_TEST(flags_and_arguments_may_be_mixed)
     ck_assert_int_eq(flags_read(table, 0, &argc, ambiguous, &out, why), FLAGS_INVALID);
     ck_assert_str_eq(why, "paint has no flag --co; see: holdfast help paint");
 }
-END_TEST
 
-START_TEST(a_typo_gets_a_suggestion)
+TEST(a_typo_gets_a_suggestion)
 {
     static const char *const words[] = { "server", "status", "delete", "demo" };
     ck_assert_str_eq(nearest_word("sevrer", words, 4), "server");
@@ -376,38 +361,4 @@ START_TEST(a_typo_gets_a_suggestion)
     ck_assert_str_eq(nearest_word("dmeo", words, 4), "demo");
     ck_assert_ptr_null(nearest_word("quit", words, 4));
     ck_assert_ptr_null(nearest_word("", words, 4));
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("options");
-    TCase *tests = tcase_create("options");
-    tcase_add_checked_fixture(tests, NULL, no_config);
-    tcase_add_test(tests, the_defaults_give_a_single_node_cluster);
-    tcase_add_test(tests, flags_are_accepted_with_one_dash);
-    tcase_add_test(tests, the_nodes_own_address_is_dropped_from_its_peers);
-    tcase_add_test(tests, listen_and_advertised_addresses_may_differ);
-    tcase_add_test(tests, an_empty_list_of_peers_is_one_node);
-    tcase_add_test(tests, errors_for_invalid_values_name_the_valid_ones);
-    tcase_add_test(tests, values_that_would_be_capped_or_ignored_are_refused);
-    tcase_add_test(tests, discovery_sources_are_parsed);
-    tcase_add_test(tests, more_than_seven_members_are_refused);
-    tcase_add_test(tests, durations_and_sizes_are_parsed);
-    tcase_add_test(tests, units_of_sizes_mean_the_same_however_written);
-    tcase_add_test(tests, http_threads_follow_the_processors);
-    tcase_add_test(tests, flags_override_the_environment_which_overrides_the_file);
-    tcase_add_test(tests, a_former_name_is_accepted_everywhere);
-    tcase_add_loop_test(tests, the_join_flag_overrides_lower_priority_peers_and_discover_flags, 0,
-                        2);
-    tcase_add_test(tests, a_configuration_file_may_have_comments_and_blank_lines);
-    tcase_add_test(tests, an_invalid_line_of_the_file_is_reported);
-    tcase_add_test(tests, flags_and_arguments_may_be_mixed);
-    tcase_add_test(tests, a_typo_gets_a_suggestion);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -1,6 +1,7 @@
 /* test_auth.c - roles and tokens as part of the replicated state: the same on every node, after a
  * crash, and when it is fed the log again.  The entry's index is also its time. */
 #include "statemachine_fixture.h"
+#include "tests/support/test.h"
 
 #include <holdfast/command_auth.h>
 #include <holdfast/command_header.h>
@@ -51,7 +52,9 @@ static void begin(struct machine *m)
     ck_assert_int_eq(machine_apply(m, token_of(2, "two", "look", 0))->err, OK);
 }
 
-START_TEST(each_operation_of_a_batch_is_authorized)
+TEST_SETTINGS(.timeout_s = 30);
+
+TEST(each_operation_of_a_batch_is_authorized)
 {
     struct machine m;
     begin(&m);
@@ -74,9 +77,8 @@ START_TEST(each_operation_of_a_batch_is_authorized)
     expect_verified(&m);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(tokens_expire_by_log_entry_timestamps)
+TEST(tokens_expire_by_log_entry_timestamps)
 {
     struct machine m;
     begin(&m);
@@ -89,10 +91,9 @@ START_TEST(tokens_expire_by_log_entry_timestamps)
     ck_assert_uint_eq(statemachine_clock(m.sm), m.last);
     machine_fini(&m);
 }
-END_TEST
 
 /* A clock that began anew after a restart would let expired tokens write until the next entry. */
-START_TEST(a_crash_changes_no_authorization_result)
+TEST(a_crash_changes_no_authorization_result)
 {
     for (size_t kept = 0; kept < 3; kept++) {
         struct machine m;
@@ -116,9 +117,8 @@ START_TEST(a_crash_changes_no_authorization_result)
         machine_fini(&m);
     }
 }
-END_TEST
 
-START_TEST(a_deleted_role_is_permanently_revoked_from_its_tokens)
+TEST(a_deleted_role_is_permanently_revoked_from_its_tokens)
 {
     struct machine m;
     begin(&m);
@@ -133,9 +133,8 @@ START_TEST(a_deleted_role_is_permanently_revoked_from_its_tokens)
     ck_assert_int_eq(as(&m, 1, op_get("app/a")), ERR_FORBIDDEN);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(names_and_ids_are_unique)
+TEST(names_and_ids_are_unique)
 {
     struct machine m;
     begin(&m);
@@ -151,9 +150,8 @@ START_TEST(names_and_ids_are_unique)
     expect_verified(&m);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(changing_roles_and_tokens_needs_the_auth_permission)
+TEST(changing_roles_and_tokens_needs_the_auth_permission)
 {
     struct machine m;
     begin(&m);
@@ -165,9 +163,8 @@ START_TEST(changing_roles_and_tokens_needs_the_auth_permission)
     ck_assert_int_eq(as(&m, 1, op_set("b", "2")), OK);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(roles_and_tokens_are_limited_and_expired_tokens_are_evicted)
+TEST(roles_and_tokens_are_limited_and_expired_tokens_are_evicted)
 {
     struct machine m;
     char name[24];
@@ -190,10 +187,9 @@ START_TEST(roles_and_tokens_are_limited_and_expired_tokens_are_evicted)
     expect_verified(&m);
     machine_fini(&m);
 }
-END_TEST
 
 /* Without a role or a token there is no clock, and nothing enters the digest. */
-START_TEST(no_timestamp_is_persisted_without_roles_or_tokens)
+TEST(no_timestamp_is_persisted_without_roles_or_tokens)
 {
     struct machine m;
     machine_init(&m);
@@ -204,7 +200,6 @@ START_TEST(no_timestamp_is_persisted_without_roles_or_tokens)
     ck_assert_uint_eq(statemachine_digest(m.sm), digest);
     machine_fini(&m);
 }
-END_TEST
 
 static enum err edit(struct machine *m, struct auth_edit change)
 {
@@ -218,7 +213,7 @@ static enum err as_user(struct machine *m, uint64_t id, uint32_t generation, str
     return machine_apply(m, tied)->err;
 }
 
-START_TEST(enabling_auth_refuses_later_unauthenticated_entries)
+TEST(enabling_auth_refuses_later_unauthenticated_entries)
 {
     const struct auth_edit enable = { .kind = EDIT_ENABLE }, disable = { .kind = EDIT_DISABLE };
     const struct kv_op write = op_set("app/a", "2");
@@ -238,9 +233,8 @@ START_TEST(enabling_auth_refuses_later_unauthenticated_entries)
     expect_verified(&m);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(a_password_change_refuses_later_entries_with_the_old_one)
+TEST(a_password_change_refuses_later_entries_with_the_old_one)
 {
     const struct auth_edit password = { .kind = EDIT_SET_PASSWORD, .user = slice_text("one"),
                                         .digest = { 1 } };
@@ -255,22 +249,4 @@ START_TEST(a_password_change_refuses_later_entries_with_the_old_one)
     }
     expect_verified(&m);
     machine_fini(&m);
-}
-END_TEST
-
-int main(void)
-{
-    const TTest *const tests[] = {
-        each_operation_of_a_batch_is_authorized,
-        tokens_expire_by_log_entry_timestamps,
-        a_crash_changes_no_authorization_result,
-        a_deleted_role_is_permanently_revoked_from_its_tokens,
-        names_and_ids_are_unique,
-        changing_roles_and_tokens_needs_the_auth_permission,
-        roles_and_tokens_are_limited_and_expired_tokens_are_evicted,
-        no_timestamp_is_persisted_without_roles_or_tokens,
-        enabling_auth_refuses_later_unauthenticated_entries,
-        a_password_change_refuses_later_entries_with_the_old_one,
-    };
-    return run_tests("roles and tokens", tests, sizeof tests / sizeof tests[0], 30);
 }

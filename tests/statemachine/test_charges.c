@@ -1,5 +1,6 @@
 /* test_charges.c - both sides of each rule of the charge limit and the quota. */
 #include "statemachine_fixture.h"
+#include "tests/support/test.h"
 
 #include <holdfast/command_auth.h>
 #include <holdfast/command_header.h>
@@ -92,7 +93,9 @@ static void expect_predicted_charge(struct blob *command /* takes */)
     expect_charge(command, expected_charge(command));
 }
 
-START_TEST(a_command_needs_exactly_its_charge)
+TEST_SETTINGS(.timeout_s = 60);
+
+TEST(a_command_needs_exactly_its_charge)
 {
     struct kv_op ops[] = { op_set("b", "1"), op_set("c", "2"), op_set("d", "3") };
     ops[1].lease = 7;
@@ -110,9 +113,8 @@ START_TEST(a_command_needs_exactly_its_charge)
         command_encode_edit(&(struct auth_edit) { EDIT_ADD_ROLE, .role = slice_text("s") }));
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(a_step_of_an_import_needs_exactly_its_charge)
+TEST(a_step_of_an_import_needs_exactly_its_charge)
 {
     static char value[500];
     struct kv_page items = { 0 };
@@ -136,9 +138,8 @@ START_TEST(a_step_of_an_import_needs_exactly_its_charge)
     expect_predicted_charge(import(IMPORT_SET_LEASES, 0, &items));
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(a_value_is_charged_even_if_the_command_does_not_carry_it)
+TEST(a_value_is_charged_even_if_the_command_does_not_carry_it)
 {
     const char *value = "a value that is written three more times";
     struct kv_op keep = if_exists(op_set("a", ""));
@@ -154,9 +155,8 @@ START_TEST(a_value_is_charged_even_if_the_command_does_not_carry_it)
     expect_charge(revert(2), to_create);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(whatever_frees_space_works_beyond_the_charge_limit_and_the_quota)
+TEST(whatever_frees_space_works_beyond_the_charge_limit_and_the_quota)
 {
     struct kv_op leased = op_set("a", "1");
     leased.lease = 7;
@@ -179,9 +179,8 @@ START_TEST(whatever_frees_space_works_beyond_the_charge_limit_and_the_quota)
     ck_assert(account.data_bytes == 0 && account.durable.prepaid == 0);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(the_quota_limits_live_data)
+TEST(the_quota_limits_live_data)
 {
     machine_init(&m);
     set_quota(2 * ONE_KEY);
@@ -196,9 +195,8 @@ START_TEST(the_quota_limits_live_data)
     expect(put("d", "1"), OK);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(above_the_quota_data_may_be_replaced_with_no_more)
+TEST(above_the_quota_data_may_be_replaced_with_no_more)
 {
     machine_init(&m);
     expect(put("a", "1"), OK);
@@ -215,7 +213,6 @@ START_TEST(above_the_quota_data_may_be_replaced_with_no_more)
     expect(revert(2), ERR_NO_SPACE);
     machine_fini(&m);
 }
-END_TEST
 
 static int64_t result_reserve(void)
 {
@@ -254,7 +251,7 @@ static void expect_overdraft(struct blob *command /* takes */, int64_t overdraft
     ck_assert(m.result.replayed && charged() == after);
 }
 
-START_TEST(results_of_deletes_have_a_larger_overdraft_than_others)
+TEST(results_of_deletes_have_a_larger_overdraft_than_others)
 {
     struct kv_op deletes[100];
     for (int i = 0; i < 100; i++)
@@ -279,9 +276,8 @@ START_TEST(results_of_deletes_have_a_larger_overdraft_than_others)
     expect(keyed("put", put("a", "1")), ERR_NO_SPACE);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(a_few_results_are_stored_at_any_charge_limit)
+TEST(a_few_results_are_stored_at_any_charge_limit)
 {
     machine_init(&m);
     set_many(&m, "k", 5000);
@@ -293,9 +289,8 @@ START_TEST(a_few_results_are_stored_at_any_charge_limit)
     ck_assert_int_eq(store_result("second", 1000)->err, OK);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(the_reserve_for_results_grows_with_the_keys_up_to_a_limit)
+TEST(the_reserve_for_results_grows_with_the_keys_up_to_a_limit)
 {
     machine_init(&m);
     ck_assert_int_eq(result_reserve(), 0);
@@ -308,9 +303,8 @@ START_TEST(the_reserve_for_results_grows_with_the_keys_up_to_a_limit)
     ck_assert_int_eq(result_reserve(), RESULT_RESERVE_MAX);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(a_claim_may_exceed_the_quota_and_the_charge_limit_a_little)
+TEST(a_claim_may_exceed_the_quota_and_the_charge_limit_a_little)
 {
     const struct kv_op claim = { KV_POP, SCOPE_PREFIX, .key = slice_text("j"), .to = slice_text("c"), .lease = 7 };
     machine_init(&m);
@@ -332,7 +326,6 @@ START_TEST(a_claim_may_exceed_the_quota_and_the_charge_limit_a_little)
     expect(program_of(claim), OK);
     machine_fini(&m);
 }
-END_TEST
 
 static uint64_t expected_charge_of(const struct kv_op *ops, uint32_t n)
 {
@@ -342,7 +335,7 @@ static uint64_t expected_charge_of(const struct kv_op *ops, uint32_t n)
     return charge;
 }
 
-START_TEST(a_transaction_that_may_only_delete_is_expected_to_need_no_space)
+TEST(a_transaction_that_may_only_delete_is_expected_to_need_no_space)
 {
     struct kv_op txn[] = {
         { KV_GUARD, .key = slice_text("a"), .aspect = ASPECT_VERSION, .relation = RELATION_GT, .skip = 2 },
@@ -360,9 +353,8 @@ START_TEST(a_transaction_that_may_only_delete_is_expected_to_need_no_space)
     ck_assert_uint_gt(expected_charge_of((struct kv_op[]){ op_delete("a"), op_set("b", "1") }, 2), 0);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(the_retry_of_an_applied_write_needs_no_space)
+TEST(the_retry_of_an_applied_write_needs_no_space)
 {
     struct blob *command = keyed("once", put("a", "1"));
     machine_init(&m);
@@ -374,9 +366,8 @@ START_TEST(the_retry_of_an_applied_write_needs_no_space)
     ck_assert(m.result.replayed);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(a_refusal_is_the_same_after_a_crash_at_any_point)
+TEST(a_refusal_is_the_same_after_a_crash_at_any_point)
 {
     struct kv_op ops[] = { op_set("a", "1"), op_set("b", "1"), op_set("c", "1") };
     for (uint64_t i = 0; i < 3; i++) {
@@ -405,23 +396,4 @@ START_TEST(a_refusal_is_the_same_after_a_crash_at_any_point)
         blob_unref(command);
         machine_fini(&m);
     }
-}
-END_TEST
-
-int main(void)
-{
-    const TTest *tests[] = { a_command_needs_exactly_its_charge,
-                             a_step_of_an_import_needs_exactly_its_charge,
-                             a_value_is_charged_even_if_the_command_does_not_carry_it,
-                             whatever_frees_space_works_beyond_the_charge_limit_and_the_quota,
-                             the_quota_limits_live_data,
-                             the_retry_of_an_applied_write_needs_no_space,
-                             a_refusal_is_the_same_after_a_crash_at_any_point,
-                             above_the_quota_data_may_be_replaced_with_no_more,
-                             results_of_deletes_have_a_larger_overdraft_than_others,
-                             a_few_results_are_stored_at_any_charge_limit,
-                             the_reserve_for_results_grows_with_the_keys_up_to_a_limit,
-                             a_claim_may_exceed_the_quota_and_the_charge_limit_a_little,
-                             a_transaction_that_may_only_delete_is_expected_to_need_no_space };
-    return run_tests("charges", tests, sizeof tests / sizeof tests[0], 60);
 }

@@ -3,6 +3,7 @@
 #include "statemachine_fixture.h"
 #include "tests/statemachine/counting_store.h"
 #include "tests/statemachine/model/kv_check.h"
+#include "tests/support/test.h"
 
 #include <sys/param.h>
 
@@ -99,7 +100,9 @@ static void expect_cheap_versions(struct machine *m)
     }
 }
 
-START_TEST(old_versions_of_a_hot_key_are_found_without_walking_its_history)
+TEST_SETTINGS(.timeout_s = 300);
+
+TEST(old_versions_of_a_hot_key_are_found_without_walking_its_history)
 {
     struct machine m;
     machine_init(&m);
@@ -109,9 +112,8 @@ START_TEST(old_versions_of_a_hot_key_are_found_without_walking_its_history)
     expect_cheap_versions(&m);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(the_same_holds_for_a_key_that_is_deleted_after_each_put)
+TEST(the_same_holds_for_a_key_that_is_deleted_after_each_put)
 {
     struct machine m;
     machine_init(&m);
@@ -121,9 +123,8 @@ START_TEST(the_same_holds_for_a_key_that_is_deleted_after_each_put)
     expect_cheap_versions(&m);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(a_read_of_the_past_does_not_depend_on_changes_to_other_keys)
+TEST(a_read_of_the_past_does_not_depend_on_changes_to_other_keys)
 {
     struct machine m;
     struct cost costs[2];
@@ -140,7 +141,6 @@ START_TEST(a_read_of_the_past_does_not_depend_on_changes_to_other_keys)
     ck_assert_uint_le(costs[1].work, costs[0].work);
     machine_fini(&m);
 }
-END_TEST
 
 static void expect_cheap_head(struct machine *m)
 {
@@ -151,7 +151,7 @@ static void expect_cheap_head(struct machine *m)
     ck_assert_uint_le(cost.work, 100);
 }
 
-START_TEST(the_head_of_a_queue_is_not_behind_its_deleted_keys)
+TEST(the_head_of_a_queue_is_not_behind_its_deleted_keys)
 {
     struct machine m;
     char key[32];
@@ -168,10 +168,9 @@ START_TEST(the_head_of_a_queue_is_not_behind_its_deleted_keys)
     expect_cheap_head(&m);
     machine_fini(&m);
 }
-END_TEST
 
 /* Puts and deletes split and join the gaps (key_gaps.h) between the flushes. */
-START_TEST(a_run_of_unflushed_deletes_is_walked_once_and_hides_no_new_key)
+TEST(a_run_of_unflushed_deletes_is_walked_once_and_hides_no_new_key)
 {
     enum { KEYS = 2000, ROUNDS = 2000, HEAD_WORK_MAX = 100 };
     uint64_t random = 1;
@@ -207,9 +206,8 @@ START_TEST(a_run_of_unflushed_deletes_is_walked_once_and_hides_no_new_key)
     }
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(counts_and_lists_of_keys_read_only_the_index)
+TEST(counts_and_lists_of_keys_read_only_the_index)
 {
     enum { KEYS = 20000 };
     const struct list_query queries[] = { { .count_only = true }, { .keys_only = true } };
@@ -229,10 +227,9 @@ START_TEST(counts_and_lists_of_keys_read_only_the_index)
     }
     machine_fini(&m);
 }
-END_TEST
 
 /* The store needs several searches for each segment of such a key. */
-START_TEST(a_slice_of_work_passes_few_long_keys)
+TEST(a_slice_of_work_passes_few_long_keys)
 {
     enum { KEYS = 100 };
     static char key[KEY_SIZE_MAX + 1];
@@ -248,9 +245,8 @@ START_TEST(a_slice_of_work_passes_few_long_keys)
     ck_assert_uint_gt(cost.work, 3 * WORK_SLICE);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(loading_a_state_reads_none_of_its_keys)
+TEST(loading_a_state_reads_none_of_its_keys)
 {
     struct machine m;
     struct kv_op leased = op_set("", "1");
@@ -267,7 +263,6 @@ START_TEST(loading_a_state_reads_none_of_its_keys)
     ck_assert_uint_eq(calls[1], calls[0]);
     machine_fini(&m);
 }
-END_TEST
 
 /* ---- large entries */
 
@@ -306,7 +301,7 @@ static void read_and_flush_slice(struct machine *m)
     flush_slice(m);
 }
 
-START_TEST(a_large_delete_and_its_sweep_need_a_bounded_write_buffer)
+TEST(a_large_delete_and_its_sweep_need_a_bounded_write_buffer)
 {
     struct machine m;
     begin_large(&m);
@@ -332,7 +327,6 @@ START_TEST(a_large_delete_and_its_sweep_need_a_bounded_write_buffer)
     ck_assert_uint_eq(count_rows(m.store, TABLE_DELETED), 0);
     machine_fini(&m);
 }
-END_TEST
 
 /* The trial puts the value, which cannot be divided. */
 static void flush_trial_and_slices(struct machine *m)
@@ -342,7 +336,7 @@ static void flush_trial_and_slices(struct machine *m)
     flush_slice(m);
 }
 
-START_TEST(rolling_back_a_large_delete_needs_a_bounded_write_buffer)
+TEST(rolling_back_a_large_delete_needs_a_bounded_write_buffer)
 {
     struct machine m;
     begin_large(&m);
@@ -362,9 +356,8 @@ START_TEST(rolling_back_a_large_delete_needs_a_bounded_write_buffer)
     ck_assert_uint_eq(count_rows(m.store, TABLE_DELETED), 0);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(a_large_delete_is_not_begun_if_a_later_condition_fails)
+TEST(a_large_delete_is_not_begun_if_a_later_condition_fails)
 {
     struct machine m;
     machine_init(&m);
@@ -377,9 +370,8 @@ START_TEST(a_large_delete_is_not_begun_if_a_later_condition_fails)
     ck_assert_uint_le(counted.calls, 20);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(a_page_of_the_history_is_cheap_however_many_other_changes_there_are)
+TEST(a_page_of_the_history_is_cheap_however_many_other_changes_there_are)
 {
     struct machine m;
     machine_init(&m);
@@ -397,7 +389,6 @@ START_TEST(a_page_of_the_history_is_cheap_however_many_other_changes_there_are)
     ck_assert(cost.n == 0 && cost.calls < 200);
     machine_fini(&m);
 }
-END_TEST
 
 /* A budget for reads that each take a millisecond.  The slice before must have made only a few. */
 static uint64_t *cold_slice(void)
@@ -410,7 +401,7 @@ static uint64_t *cold_slice(void)
     return &work;
 }
 
-START_TEST(waiting_for_the_disk_ends_a_slice)
+TEST(waiting_for_the_disk_ends_a_slice)
 {
     struct machine m;
     machine_init(&m);
@@ -446,25 +437,4 @@ START_TEST(waiting_for_the_disk_ends_a_slice)
     list_result_clear(&count);
     list_result_clear(&list);
     machine_fini(&m);
-}
-END_TEST
-
-int main(void)
-{
-    const TTest *const tests[] = {
-        old_versions_of_a_hot_key_are_found_without_walking_its_history,
-        the_same_holds_for_a_key_that_is_deleted_after_each_put,
-        a_read_of_the_past_does_not_depend_on_changes_to_other_keys,
-        the_head_of_a_queue_is_not_behind_its_deleted_keys,
-        a_page_of_the_history_is_cheap_however_many_other_changes_there_are,
-        a_run_of_unflushed_deletes_is_walked_once_and_hides_no_new_key,
-        counts_and_lists_of_keys_read_only_the_index,
-        a_slice_of_work_passes_few_long_keys,
-        waiting_for_the_disk_ends_a_slice,
-        loading_a_state_reads_none_of_its_keys,
-        a_large_delete_and_its_sweep_need_a_bounded_write_buffer,
-        rolling_back_a_large_delete_needs_a_bounded_write_buffer,
-        a_large_delete_is_not_begun_if_a_later_condition_fails,
-    };
-    return run_tests("costs", tests, sizeof tests / sizeof tests[0], 300);
 }

@@ -4,6 +4,7 @@
 #include "src/storage/memory/memory_disk.h"
 #include "statemachine_fixture.h"
 #include "tests/storage/memory_faults.h"
+#include "tests/support/test.h"
 
 #include <holdfast/cluster_version.h>
 #include <holdfast/command_auth.h>
@@ -25,7 +26,9 @@ static uint64_t digest_after(const struct kv_op *ops, uint32_t n)
     return digest;
 }
 
-START_TEST(the_compaction_revision_affects_the_state_digest_and_the_sweep_does_not)
+TEST_SETTINGS(.timeout_s = 60);
+
+TEST(the_compaction_revision_affects_the_state_digest_and_the_sweep_does_not)
 {
     struct machine m;
     machine_init(&m);
@@ -44,9 +47,8 @@ START_TEST(the_compaction_revision_affects_the_state_digest_and_the_sweep_does_n
     }
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(one_changed_byte_changes_the_state_digest)
+TEST(one_changed_byte_changes_the_state_digest)
 {
     const struct kv_op ops[] = { op_set("a", "1"), op_set("a", "2"), op_set("b", "1"),
                                  op_set("aa", ""), op_set("a", ""), op_delete("a") };
@@ -58,9 +60,8 @@ START_TEST(one_changed_byte_changes_the_state_digest)
             ck_assert_msg(digests[i] != digests[k], "%d and %d", i, k);
     }
 }
-END_TEST
 
-START_TEST(revision_and_version_affect_the_state_digest)
+TEST(revision_and_version_affect_the_state_digest)
 {
     struct machine once, twice;
     machine_init(&once);
@@ -79,17 +80,15 @@ START_TEST(revision_and_version_affect_the_state_digest)
     machine_fini(&once);
     machine_fini(&twice);
 }
-END_TEST
 
-START_TEST(a_replaced_value_affects_the_state_digest)
+TEST(a_replaced_value_affects_the_state_digest)
 {
     const struct kv_op one[] = { op_set("a", "1"), op_set("a", "3") };
     const struct kv_op other[] = { op_set("a", "2"), op_set("a", "3") };
     ck_assert_uint_ne(digest_after(one, 2), digest_after(other, 2));
 }
-END_TEST
 
-START_TEST(a_batch_that_fails_leaves_the_state_digest_alone)
+TEST(a_batch_that_fails_leaves_the_state_digest_alone)
 {
     struct machine m;
     machine_init(&m);
@@ -104,9 +103,8 @@ START_TEST(a_batch_that_fails_leaves_the_state_digest_alone)
     ck_assert_uint_eq(digest_of(&m), before);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(a_prefix_delete_has_the_same_state_digest_as_single_deletes)
+TEST(a_prefix_delete_has_the_same_state_digest_as_single_deletes)
 {
     struct machine one, other;
     struct machine *both[] = { &one, &other };
@@ -126,9 +124,8 @@ START_TEST(a_prefix_delete_has_the_same_state_digest_as_single_deletes)
     machine_fini(&one);
     machine_fini(&other);
 }
-END_TEST
 
-START_TEST(published_member_attributes_affect_the_state_digest)
+TEST(published_member_attributes_affect_the_state_digest)
 {
     struct machine m;
     struct member_info member = { 7, slice_text("n"), slice_text("h:1"), slice_text("h:2") };
@@ -149,12 +146,11 @@ START_TEST(published_member_attributes_affect_the_state_digest)
     ck_assert_uint_eq(digest_of(&m), second);
     machine_fini(&m);
 }
-END_TEST
 
 /* ---- the store */
 
 /* B44 for the digest: wherever the crash falls it is that of the state that is there. */
-START_TEST(the_state_digest_matches_the_state_after_flush_crash_and_replay)
+TEST(the_state_digest_matches_the_state_after_flush_crash_and_replay)
 {
     for (size_t kept = 0; kept < 2; kept++) {
         struct machine m;
@@ -177,7 +173,6 @@ START_TEST(the_state_digest_matches_the_state_after_flush_crash_and_replay)
         machine_fini(&m);
     }
 }
-END_TEST
 
 static void on_foreign_done(void *arg, struct state_job *job)
 {
@@ -194,7 +189,7 @@ static void write_behind_its_back(struct machine *m, enum state_table table, con
 }
 
 /* Each row in turn is deleted, or replaced by its neighbour's content with a valid checksum. */
-START_TEST(a_full_scan_detects_a_silently_changed_store)
+TEST(a_full_scan_detects_a_silently_changed_store)
 {
     static const enum state_table tables[] = { TABLE_KEYS, TABLE_REVISIONS };
     for (int i = 0; i < 2 * 2 * 3; i++) {
@@ -226,7 +221,6 @@ START_TEST(a_full_scan_detects_a_silently_changed_store)
         machine_fini(&m);
     }
 }
-END_TEST
 
 /* Replaces a row, with a valid checksum, and loads and scans the state.  Then puts the row back.
  * `row.data` NULL: removes it.  Returns the digest; 0: the state is refused. */
@@ -327,7 +321,7 @@ static void forge_links(struct machine *m)
     free_rows(rows, n);
 }
 
-START_TEST(a_full_scan_detects_each_forged_link)
+TEST(a_full_scan_detects_each_forged_link)
 {
     const struct kv_op ops[] = { op_set("a", "1"), op_set("b", "1"), op_set("a", "2"), op_delete("b"),
                                  op_set("a", "3"), op_set("b", "2"), op_set("a", "4"), op_delete("a"),
@@ -345,7 +339,6 @@ START_TEST(a_full_scan_detects_each_forged_link)
     }
     machine_fini(&m);
 }
-END_TEST
 
 /* ---- values outside the tables */
 
@@ -415,7 +408,7 @@ static bool is_left_out(struct slice name)
     return false;
 }
 
-START_TEST(each_digit_in_meta_affects_the_state_digest)
+TEST(each_digit_in_meta_affects_the_state_digest)
 {
     struct machine m;
     struct row_copy rows[ROWS_MAX];
@@ -443,9 +436,8 @@ START_TEST(each_digit_in_meta_affects_the_state_digest)
     free_rows(rows, n);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(a_store_without_a_state_digest_is_corrupt)
+TEST(a_store_without_a_state_digest_is_corrupt)
 {
     struct machine m;
     struct statemachine *sm;
@@ -456,9 +448,8 @@ START_TEST(a_store_without_a_state_digest_is_corrupt)
     ck_assert_int_eq(statemachine_new(m.store, &sm), ERR_CORRUPT);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(invalid_state_digest_rows_are_refused_at_start)
+TEST(invalid_state_digest_rows_are_refused_at_start)
 {
     static const struct { const char *key, *value; } cases[] = {
         { "digest", "" }, { "digest", "12" }, { "digest", "000000000000000g" },
@@ -478,11 +469,10 @@ START_TEST(invalid_state_digest_rows_are_refused_at_start)
         machine_fini(&m);
     }
 }
-END_TEST
 
 /* ---- divergence */
 
-START_TEST(divergence_is_stored_with_the_state)
+TEST(divergence_is_stored_with_the_state)
 {
     struct machine m;
     machine_init(&m);
@@ -509,26 +499,4 @@ START_TEST(divergence_is_stored_with_the_state)
     machine_crash(&m, 0);
     ck_assert_int_eq(statemachine_divergence(m.sm), DIVERGENCE_NONE);
     machine_fini(&m);
-}
-END_TEST
-
-int main(void)
-{
-    const TTest *const tests[] = {
-        the_compaction_revision_affects_the_state_digest_and_the_sweep_does_not,
-        one_changed_byte_changes_the_state_digest,
-        revision_and_version_affect_the_state_digest,
-        a_replaced_value_affects_the_state_digest,
-        a_batch_that_fails_leaves_the_state_digest_alone,
-        a_prefix_delete_has_the_same_state_digest_as_single_deletes,
-        published_member_attributes_affect_the_state_digest,
-        the_state_digest_matches_the_state_after_flush_crash_and_replay,
-        a_full_scan_detects_a_silently_changed_store,
-        a_full_scan_detects_each_forged_link,
-        each_digit_in_meta_affects_the_state_digest,
-        a_store_without_a_state_digest_is_corrupt,
-        invalid_state_digest_rows_are_refused_at_start,
-        divergence_is_stored_with_the_state,
-    };
-    return run_tests("digest", tests, sizeof tests / sizeof tests[0], 60);
 }

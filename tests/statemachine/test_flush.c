@@ -3,12 +3,15 @@
 #include "src/storage/memory/memory_disk.h"
 #include "statemachine_fixture.h"
 #include "tests/statemachine/counting_store.h"
+#include "tests/support/test.h"
 
 #include <inttypes.h>
 
+TEST_SETTINGS(.timeout_s = 60);
+
 /* ---- batches */
 
-START_TEST(nothing_is_flushed_if_no_entry_was_applied)
+TEST(nothing_is_flushed_if_no_entry_was_applied)
 {
     struct machine m;
     raft_index applied;
@@ -19,7 +22,6 @@ START_TEST(nothing_is_flushed_if_no_entry_was_applied)
     ck_assert_ptr_null(statemachine_seal(m.sm, &applied));
     machine_fini(&m);
 }
-END_TEST
 
 static void expect_meta(const struct state_job *job, const char *key, const char *value)
 {
@@ -31,7 +33,7 @@ static void expect_meta(const struct state_job *job, const char *key, const char
                   (int)change->value.size, (const char *)change->value.data, value);
 }
 
-START_TEST(a_flush_is_sorted_and_carries_the_applied_index)
+TEST(a_flush_is_sorted_and_carries_the_applied_index)
 {
     struct machine m;
     raft_index applied;
@@ -60,9 +62,8 @@ START_TEST(a_flush_is_sorted_and_carries_the_applied_index)
     m.store->ops->submit(m.store, job);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(an_empty_entry_is_flushed_too)
+TEST(an_empty_entry_is_flushed_too)
 {
     struct machine m;
     machine_init(&m);
@@ -72,9 +73,8 @@ START_TEST(an_empty_entry_is_flushed_too)
     ck_assert_uint_eq(statemachine_applied(m.sm), 1);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(entries_are_applied_while_a_flush_is_in_flight)
+TEST(entries_are_applied_while_a_flush_is_in_flight)
 {
     struct machine m;
     machine_init(&m);
@@ -106,12 +106,11 @@ START_TEST(entries_are_applied_while_a_flush_is_in_flight)
     ck_assert_str_eq(value_of(&m, "b"), "1");
     machine_fini(&m);
 }
-END_TEST
 
 /* ---- crashes */
 
 /* B44: wherever the crash falls, the applied index, the revision and the effects agree. */
-START_TEST(the_applied_index_is_stored_atomically_with_its_effects)
+TEST(the_applied_index_is_stored_atomically_with_its_effects)
 {
     for (size_t kept = 0; kept < 2; kept++) {
         struct machine m;
@@ -135,10 +134,9 @@ START_TEST(the_applied_index_is_stored_atomically_with_its_effects)
         machine_fini(&m);
     }
 }
-END_TEST
 
 /* B24: over any number of crashes each entry has its effect exactly once. */
-START_TEST(every_entry_is_applied_exactly_once)
+TEST(every_entry_is_applied_exactly_once)
 {
     struct machine m;
     uint64_t seed = 24;
@@ -159,7 +157,6 @@ START_TEST(every_entry_is_applied_exactly_once)
     }
     machine_fini(&m);
 }
-END_TEST
 
 /* ---- damage */
 
@@ -183,7 +180,7 @@ static enum err changes_error(struct statemachine *sm)
     return err;
 }
 
-START_TEST(a_corrupt_or_missing_value_is_never_served)
+TEST(a_corrupt_or_missing_value_is_never_served)
 {
     for (int missing = 0; missing < 2; missing++) {
         struct machine m;
@@ -207,9 +204,8 @@ START_TEST(a_corrupt_or_missing_value_is_never_served)
         machine_fini(&m);
     }
 }
-END_TEST
 
-START_TEST(a_corrupt_row_is_never_served)
+TEST(a_corrupt_row_is_never_served)
 {
     struct machine m;
     struct kv_item item;
@@ -235,7 +231,6 @@ START_TEST(a_corrupt_row_is_never_served)
     blob_unref(command);
     machine_fini(&m);
 }
-END_TEST
 
 /* Writes one change behind the state machine's back. */
 static void write_row(struct machine *m, enum state_table table, struct slice key,
@@ -258,7 +253,7 @@ static enum err boot_error(struct machine *m)
     return err;
 }
 
-START_TEST(invalid_meta_rows_are_refused_at_start)
+TEST(invalid_meta_rows_are_refused_at_start)
 {
     static const struct { const char *key, *value; } cases[] = {
         { "applied_index", "" },   { "applied_index", "12x" }, { "applied_term", "-1" },
@@ -280,9 +275,8 @@ START_TEST(invalid_meta_rows_are_refused_at_start)
     }
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(invalid_member_rows_are_refused_at_start)
+TEST(invalid_member_rows_are_refused_at_start)
 {
     struct machine m;
     struct member_info member = { 7, slice_text("n"), slice_text("h:1"), slice_text("h:2") };
@@ -302,7 +296,6 @@ START_TEST(invalid_member_rows_are_refused_at_start)
     blob_unref(batch);
     machine_fini(&m);
 }
-END_TEST
 
 /* ---- a store that fails */
 
@@ -345,7 +338,7 @@ static enum err act_apply(struct statemachine *sm)
 }
 
 /* The store fails at its first call, at its second, and so on, until the action needs no more. */
-START_TEST(a_store_that_fails_is_reported_and_nothing_is_applied)
+TEST(a_store_that_fails_is_reported_and_nothing_is_applied)
 {
     enum err (*const actions[])(struct statemachine *) = {
         act_get, act_list, changes_error, act_sweep, act_apply, statemachine_verify,
@@ -376,23 +369,4 @@ START_TEST(a_store_that_fails_is_reported_and_nothing_is_applied)
         }
     }
     machine_fini(&m);
-}
-END_TEST
-
-int main(void)
-{
-    const TTest *const tests[] = {
-        nothing_is_flushed_if_no_entry_was_applied,
-        a_flush_is_sorted_and_carries_the_applied_index,
-        an_empty_entry_is_flushed_too,
-        entries_are_applied_while_a_flush_is_in_flight,
-        the_applied_index_is_stored_atomically_with_its_effects,
-        every_entry_is_applied_exactly_once,
-        a_corrupt_or_missing_value_is_never_served,
-        a_corrupt_row_is_never_served,
-        invalid_meta_rows_are_refused_at_start,
-        invalid_member_rows_are_refused_at_start,
-        a_store_that_fails_is_reported_and_nothing_is_applied,
-    };
-    return run_tests("flush", tests, sizeof tests / sizeof tests[0], 60);
 }

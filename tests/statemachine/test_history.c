@@ -1,5 +1,6 @@
 /* test_history.c - earlier revisions, changes and compaction, by example. */
 #include "statemachine_fixture.h"
+#include "tests/support/test.h"
 
 enum { TEXT_MAX = 1024 };
 
@@ -38,7 +39,9 @@ static const char *changes_from(struct machine *m, uint64_t revision)
     return text;
 }
 
-START_TEST(each_change_comes_with_the_version_that_it_replaced)
+TEST_SETTINGS(.timeout_s = 60);
+
+TEST(each_change_comes_with_the_version_that_it_replaced)
 {
     struct machine m;
     machine_init(&m);
@@ -51,9 +54,8 @@ START_TEST(each_change_comes_with_the_version_that_it_replaced)
                      "a:>1@2,2,1 a:1@2,2,1>22@2,3,2 a:22@2,3,2>@2,4,3 a:@2,4,3");
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(the_changes_of_a_program_are_in_its_order)
+TEST(the_changes_of_a_program_are_in_its_order)
 {
     struct machine m;
     machine_init(&m);
@@ -67,9 +69,8 @@ START_TEST(the_changes_of_a_program_are_in_its_order)
                                           "a:1@4,4,1>2@4,4,2 a:2@4,4,2 a:>3@4,4,1");
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(a_compaction_moves_only_forward_and_not_into_the_future)
+TEST(a_compaction_moves_only_forward_and_not_into_the_future)
 {
     struct machine m;
     machine_init(&m);
@@ -84,9 +85,8 @@ START_TEST(a_compaction_moves_only_forward_and_not_into_the_future)
     ck_assert_str_eq(value_at(&m, kv_view_at(2), "a"), "1"); /* for a read that is under way */
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(a_sweep_keeps_the_compaction_revision_with_its_deletes)
+TEST(a_sweep_keeps_the_compaction_revision_with_its_deletes)
 {
     struct machine m;
     struct kv_item item;
@@ -105,7 +105,6 @@ START_TEST(a_sweep_keeps_the_compaction_revision_with_its_deletes)
     ck_assert_str_eq(value_at(&m, kv_view_at(5), "c"), "1");
     machine_fini(&m);
 }
-END_TEST
 
 static uint64_t find_compaction(struct machine *m, uint64_t bytes, uint64_t time_ms)
 {
@@ -115,7 +114,7 @@ static uint64_t find_compaction(struct machine *m, uint64_t bytes, uint64_t time
 }
 
 /* Revision r is made at time r - 1, and all have the same size. */
-START_TEST(the_revision_to_compact_at_follows_from_size_and_age)
+TEST(the_revision_to_compact_at_follows_from_size_and_age)
 {
     struct machine m;
     machine_init(&m);
@@ -140,7 +139,6 @@ START_TEST(the_revision_to_compact_at_follows_from_size_and_age)
     ck_assert_uint_eq(find_compaction(&m, 50 * each, 20), 71);
     machine_fini(&m);
 }
-END_TEST
 
 /* Overwrites random keys, each time in a new revision of `per_revision` changes, and compacts. */
 static void overwrite_and_compact(struct machine *m, uint32_t keys, uint32_t revisions,
@@ -162,7 +160,7 @@ static void overwrite_and_compact(struct machine *m, uint32_t keys, uint32_t rev
     machine_flush(m);
 }
 
-START_TEST(the_flushes_of_a_sweep_do_not_rewrite_the_same_pages)
+TEST(the_flushes_of_a_sweep_do_not_rewrite_the_same_pages)
 {
     enum { CHANGES = 2000, ROWS_PER_PAGE = 8 /* by the write buffer's estimate, at least */ };
     struct machine m;
@@ -181,9 +179,8 @@ START_TEST(the_flushes_of_a_sweep_do_not_rewrite_the_same_pages)
     ck_assert_uint_lt(pages, CHANGES / ROWS_PER_PAGE);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(a_sweep_of_more_than_its_queue_holds_leaves_nothing_behind_after_a_crash)
+TEST(a_sweep_of_more_than_its_queue_holds_leaves_nothing_behind_after_a_crash)
 {
     enum { CHANGES = 300 * 1000 };
     struct machine m;
@@ -202,10 +199,9 @@ START_TEST(a_sweep_of_more_than_its_queue_holds_leaves_nothing_behind_after_a_cr
     ck_assert_uint_eq(count_rows(m.store, TABLE_REVISIONS), statemachine_keys(m.sm));
     machine_fini(&m);
 }
-END_TEST
 
 /* Its tombstones count as history, but the values that it deletes do not. */
-START_TEST(a_large_delete_keeps_its_values_and_adds_little_history)
+TEST(a_large_delete_keeps_its_values_and_adds_little_history)
 {
     enum { KEYS = 40, SIZE = 400 * 1000 };
     static char value[SIZE + 1];
@@ -239,7 +235,6 @@ START_TEST(a_large_delete_keeps_its_values_and_adds_little_history)
     list_result_clear(&before);
     machine_fini(&m);
 }
-END_TEST
 
 static struct kv_op op_revert(const char *prefix, uint64_t to)
 {
@@ -255,7 +250,7 @@ static void note_and_flush(struct machine *m)
     machine_flush_if_needed(m);
 }
 
-START_TEST(a_revert_pauses_between_large_values_and_stays_within_the_quota)
+TEST(a_revert_pauses_between_large_values_and_stays_within_the_quota)
 {
     enum { KEYS = 8, SIZE = 200 * 1000, BYTES = KEYS * (KEY_OVERHEAD + 2 + SIZE) };
     static char value[SIZE + 1];
@@ -278,9 +273,8 @@ START_TEST(a_revert_pauses_between_large_values_and_stays_within_the_quota)
     ck_assert(most_unsaved > SIZE && most_unsaved < 2 * SIZE);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(a_revert_is_alone_in_its_program_and_has_a_revision)
+TEST(a_revert_is_alone_in_its_program_and_has_a_revision)
 {
     struct kv_op ops[] = { op_revert("k", 1), op_get("k") };
     ck_assert_ptr_null(command_encode_program(ops, 2));
@@ -290,22 +284,4 @@ START_TEST(a_revert_is_alone_in_its_program_and_has_a_revision)
     blob_unref(preview);
     ops[0].as_of = 0;
     ck_assert_ptr_null(command_encode_program(ops, 1));
-}
-END_TEST
-
-int main(void)
-{
-    const TTest *const tests[] = {
-        each_change_comes_with_the_version_that_it_replaced,
-        the_changes_of_a_program_are_in_its_order,
-        a_compaction_moves_only_forward_and_not_into_the_future,
-        a_sweep_keeps_the_compaction_revision_with_its_deletes,
-        the_revision_to_compact_at_follows_from_size_and_age,
-        the_flushes_of_a_sweep_do_not_rewrite_the_same_pages,
-        a_sweep_of_more_than_its_queue_holds_leaves_nothing_behind_after_a_crash,
-        a_large_delete_keeps_its_values_and_adds_little_history,
-        a_revert_pauses_between_large_values_and_stays_within_the_quota,
-        a_revert_is_alone_in_its_program_and_has_a_revision,
-    };
-    return run_tests("history", tests, sizeof tests / sizeof tests[0], 60);
 }

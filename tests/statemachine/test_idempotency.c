@@ -1,5 +1,6 @@
 /* test_idempotency.c - idempotency keys: repetitions, windows, bounds, crashes. */
 #include "statemachine_fixture.h"
+#include "tests/support/test.h"
 
 #include <holdfast/checksum.h>
 #include <holdfast/command_header.h>
@@ -41,7 +42,9 @@ static void restart(struct machine *m)
     ck_assert_uint_eq(statemachine_digest(m->sm), before);
 }
 
-START_TEST(a_retry_gets_the_first_result)
+TEST_SETTINGS(.timeout_s = 300);
+
+TEST(a_retry_gets_the_first_result)
 {
     struct machine m;
     machine_init(&m);
@@ -54,9 +57,8 @@ START_TEST(a_retry_gets_the_first_result)
     ck_assert_str_eq(value_of(&m, "a"), "later");
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(a_retry_gets_the_value_that_was_read_though_it_is_compacted)
+TEST(a_retry_gets_the_value_that_was_read_though_it_is_compacted)
 {
     struct machine m;
     machine_init(&m);
@@ -69,9 +71,8 @@ START_TEST(a_retry_gets_the_value_that_was_read_though_it_is_compacted)
     ck_assert(slice_equal(item_in(&m.result.results[0]).value, slice_text("first")));
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(acknowledged_idempotency_keys_leave_no_rows_regardless_of_flush_timing)
+TEST(acknowledged_idempotency_keys_leave_no_rows_regardless_of_flush_timing)
 {
     struct machine m;
     uint64_t seed = 1;
@@ -95,9 +96,8 @@ START_TEST(acknowledged_idempotency_keys_leave_no_rows_regardless_of_flush_timin
     ck_assert_uint_eq(statemachine_idempotency_keys(m.sm), 0);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(a_new_leaders_clock_expires_no_idempotency_key)
+TEST(a_new_leaders_clock_expires_no_idempotency_key)
 {
     struct machine m;
     machine_init(&m);
@@ -117,7 +117,6 @@ START_TEST(a_new_leaders_clock_expires_no_idempotency_key)
     restart(&m);
     machine_fini(&m);
 }
-END_TEST
 
 /* Stores results of about this size until one is refused. */
 static void fill(size_t size, uint64_t expected)
@@ -142,14 +141,13 @@ static void fill(size_t size, uint64_t expected)
     machine_fini(&m);
 }
 
-START_TEST(at_the_limit_new_idempotency_keys_are_refused_and_none_is_dropped)
+TEST(at_the_limit_new_idempotency_keys_are_refused_and_none_is_dropped)
 {
     fill(1, IDEMPOTENCY_KEYS_MAX);
     fill(MIB, IDEMPOTENCY_BYTES_MAX / MIB);
 }
-END_TEST
 
-START_TEST(a_flush_during_an_entry_does_not_store_its_idempotency_key)
+TEST(a_flush_during_an_entry_does_not_store_its_idempotency_key)
 {
     struct machine m;
     machine_init(&m);
@@ -166,18 +164,4 @@ START_TEST(a_flush_during_an_entry_does_not_store_its_idempotency_key)
     ck_assert(!m.result.replayed && m.result.results[0].deleted == 3);
     ck_assert_uint_eq(statemachine_digest(m.sm), digest);
     machine_fini(&m);
-}
-END_TEST
-
-int main(void)
-{
-    const TTest *const tests[] = {
-        a_retry_gets_the_first_result,
-        a_retry_gets_the_value_that_was_read_though_it_is_compacted,
-        acknowledged_idempotency_keys_leave_no_rows_regardless_of_flush_timing,
-        a_new_leaders_clock_expires_no_idempotency_key,
-        at_the_limit_new_idempotency_keys_are_refused_and_none_is_dropped,
-        a_flush_during_an_entry_does_not_store_its_idempotency_key,
-    };
-    return run_tests("idempotency keys", tests, sizeof tests / sizeof tests[0], 300);
 }

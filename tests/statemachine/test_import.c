@@ -1,5 +1,6 @@
 /* test_import.c - the steps of an import: numbers, sessions, leases, and the sweep. */
 #include "statemachine_fixture.h"
+#include "tests/support/test.h"
 
 #include <stdio.h>
 
@@ -92,13 +93,14 @@ static uint64_t import_twice(bool restarts)
     return digest;
 }
 
-START_TEST(an_import_keeps_its_numbers_and_leaves_no_rows_whenever_a_node_sweeps)
+TEST_SETTINGS(.timeout_s = 300);
+
+TEST(an_import_keeps_its_numbers_and_leaves_no_rows_whenever_a_node_sweeps)
 {
     ck_assert_uint_eq(import_twice(false), import_twice(true));
 }
-END_TEST
 
-START_TEST(clearing_frees_the_values_without_a_later_compaction)
+TEST(clearing_frees_the_values_without_a_later_compaction)
 {
     struct machine m;
     machine_init(&m);
@@ -112,9 +114,8 @@ START_TEST(clearing_frees_the_values_without_a_later_compaction)
     ck_assert_uint_eq(count_rows(m.store, TABLE_REVISIONS), 2); /* their tombstones */
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(only_the_latest_session_changes_keys_and_only_in_order)
+TEST(only_the_latest_session_changes_keys_and_only_in_order)
 {
     struct machine m;
     machine_init(&m);
@@ -137,10 +138,9 @@ START_TEST(only_the_latest_session_changes_keys_and_only_in_order)
     ck_assert_uint_eq(set(&m, "a", "1")->revision, 6);
     machine_fini(&m);
 }
-END_TEST
 
 /* A backup may catch the links of an import at any point of a sweep. */
-START_TEST(each_state_of_an_import_passes_verification)
+TEST(each_state_of_an_import_passes_verification)
 {
     static const char *const keys[] = { "a", "b", "c" };
     for (uint64_t seed = 0; seed < 20; seed++) {
@@ -169,16 +169,4 @@ START_TEST(each_state_of_an_import_passes_verification)
         }
         machine_fini(&m);
     }
-}
-END_TEST
-
-int main(void)
-{
-    const TTest *const tests[] = {
-        an_import_keeps_its_numbers_and_leaves_no_rows_whenever_a_node_sweeps,
-        clearing_frees_the_values_without_a_later_compaction,
-        only_the_latest_session_changes_keys_and_only_in_order,
-        each_state_of_an_import_passes_verification,
-    };
-    return run_tests("imports", tests, sizeof tests / sizeof tests[0], 300);
 }

@@ -2,6 +2,7 @@
  * crash and a replay lead to the same. */
 #include "src/storage/memory/memory_disk.h"
 #include "statemachine_fixture.h"
+#include "tests/support/test.h"
 
 #include <holdfast/command_auth.h>
 #include <holdfast/command_header.h>
@@ -40,7 +41,9 @@ static uint64_t n_keys(struct machine *m, uint64_t id)
     return lease != NULL ? lease->n_keys : UINT64_MAX;
 }
 
-START_TEST(a_lease_and_its_keys_are_deleted_in_one_revision)
+TEST_SETTINGS(.timeout_s = 30);
+
+TEST(a_lease_and_its_keys_are_deleted_in_one_revision)
 {
     struct machine m;
     machine_init(&m);
@@ -67,9 +70,8 @@ START_TEST(a_lease_and_its_keys_are_deleted_in_one_revision)
     expect_verified(&m);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(a_plain_put_detaches_a_key_from_its_lease_and_an_increment_does_not)
+TEST(a_plain_put_detaches_a_key_from_its_lease_and_an_increment_does_not)
 {
     struct machine m;
     machine_init(&m);
@@ -90,10 +92,9 @@ START_TEST(a_plain_put_detaches_a_key_from_its_lease_and_an_increment_does_not)
     expect_verified(&m);
     machine_fini(&m);
 }
-END_TEST
 
 /* The end of its first time, proposed before the second PUT was applied, must not take the key away. */
-START_TEST(each_put_with_a_ttl_creates_a_new_lease)
+TEST(each_put_with_a_ttl_creates_a_new_lease)
 {
     struct machine m;
     machine_init(&m);
@@ -108,7 +109,6 @@ START_TEST(each_put_with_a_ttl_creates_a_new_lease)
     expect_verified(&m);
     machine_fini(&m);
 }
-END_TEST
 
 static struct kv_op touch(const char *key, uint64_t ttl_ms)
 {
@@ -121,7 +121,7 @@ static struct blob *expiry_of(struct machine *m, uint64_t id)
     return command_encode_expiry(&(struct lease_info){ .id = id, .granted = granted });
 }
 
-START_TEST(an_expiry_that_was_proposed_before_a_touch_fails)
+TEST(an_expiry_that_was_proposed_before_a_touch_fails)
 {
     struct machine m;
     machine_init(&m);
@@ -133,10 +133,9 @@ START_TEST(an_expiry_that_was_proposed_before_a_touch_fails)
     ck_assert_ptr_null(value_of(&m, "a"));
     machine_fini(&m);
 }
-END_TEST
 
 /* An expensive grant can overtake an entry of the lease clock, whose period ended before it. */
-START_TEST(a_new_lease_is_timed_only_after_its_grant)
+TEST(a_new_lease_is_timed_only_after_its_grant)
 {
     struct machine m;
     machine_init(&m);
@@ -154,9 +153,8 @@ START_TEST(a_new_lease_is_timed_only_after_its_grant)
     expect_verified(&m);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(a_failed_transaction_attaches_and_detaches_no_key)
+TEST(a_failed_transaction_attaches_and_detaches_no_key)
 {
     struct machine m;
     machine_init(&m);
@@ -176,9 +174,8 @@ START_TEST(a_failed_transaction_attaches_and_detaches_no_key)
     expect_verified(&m);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(a_crash_forgets_no_key_of_a_lease)
+TEST(a_crash_forgets_no_key_of_a_lease)
 {
     for (size_t kept = 0; kept < 4; kept++) {
         struct machine m;
@@ -209,9 +206,8 @@ START_TEST(a_crash_forgets_no_key_of_a_lease)
         machine_fini(&m);
     }
 }
-END_TEST
 
-START_TEST(a_lease_has_any_number_of_keys_of_any_size)
+TEST(a_lease_has_any_number_of_keys_of_any_size)
 {
     struct machine m;
     enum { KEYS = 5000 };
@@ -250,10 +246,9 @@ START_TEST(a_lease_has_any_number_of_keys_of_any_size)
     ck_assert_uint_eq(n_keys(&m, 52), 1);
     machine_fini(&m);
 }
-END_TEST
 
 /* As a snapshot of a hostile member might hold it. */
-START_TEST(inconsistent_lease_rows_cause_no_crash)
+TEST(inconsistent_lease_rows_cause_no_crash)
 {
     for (int missing = 0; missing < 2; missing++) {
         struct machine m;
@@ -273,7 +268,6 @@ START_TEST(inconsistent_lease_rows_cause_no_crash)
         machine_fini(&m);
     }
 }
-END_TEST
 
 /* The token `id` may write what begins with `prefix`. */
 static void make_token(struct machine *m, uint64_t id, const char *name, const char *prefix)
@@ -299,7 +293,7 @@ static enum err bind_as(struct machine *m, uint64_t token, const char *key)
     return as(m, token, batch_of(&op, 1));
 }
 
-START_TEST(a_lease_is_used_with_write_access_to_all_its_keys)
+TEST(a_lease_is_used_with_write_access_to_all_its_keys)
 {
     struct machine m;
     machine_init(&m);
@@ -323,10 +317,9 @@ START_TEST(a_lease_is_used_with_write_access_to_all_its_keys)
     expect_verified(&m);
     machine_fini(&m);
 }
-END_TEST
 
 /* Every set of these keys against a role with gaps, while the keys move from memory to the store. */
-START_TEST(a_lease_is_authorized_exactly_as_its_keys_are)
+TEST(a_lease_is_authorized_exactly_as_its_keys_are)
 {
     static char longest[KEY_SIZE_MAX + 1], next[KEY_SIZE_MAX + 1];
     memset(longest, 'l', KEY_SIZE_MAX);
@@ -357,9 +350,8 @@ START_TEST(a_lease_is_authorized_exactly_as_its_keys_are)
     }
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(authorizing_a_lease_costs_no_more_with_more_keys)
+TEST(authorizing_a_lease_costs_no_more_with_more_keys)
 {
     uint64_t work[2] = { WORK_SLICE, WORK_SLICE };
     struct machine m;
@@ -375,24 +367,4 @@ START_TEST(authorizing_a_lease_costs_no_more_with_more_keys)
     }
     ck_assert_uint_eq(work[0], work[1]);
     machine_fini(&m);
-}
-END_TEST
-
-int main(void)
-{
-    const TTest *const tests[] = {
-        a_lease_and_its_keys_are_deleted_in_one_revision,
-        a_plain_put_detaches_a_key_from_its_lease_and_an_increment_does_not,
-        each_put_with_a_ttl_creates_a_new_lease,
-        an_expiry_that_was_proposed_before_a_touch_fails,
-        a_new_lease_is_timed_only_after_its_grant,
-        a_failed_transaction_attaches_and_detaches_no_key,
-        a_crash_forgets_no_key_of_a_lease,
-        a_lease_has_any_number_of_keys_of_any_size,
-        inconsistent_lease_rows_cause_no_crash,
-        a_lease_is_used_with_write_access_to_all_its_keys,
-        a_lease_is_authorized_exactly_as_its_keys_are,
-        authorizing_a_lease_costs_no_more_with_more_keys,
-    };
-    return run_tests("leases", tests, sizeof tests / sizeof tests[0], 30);
 }

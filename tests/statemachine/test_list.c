@@ -1,6 +1,7 @@
 /* test_list.c - pages of keys from both parts of the write buffer and the store. */
 #include "statemachine_fixture.h"
 #include "tests/storage/memory_faults.h"
+#include "tests/support/test.h"
 
 /* Collects keys as text, "a b c", with values in the form "a=1" unless keys_only. */
 struct page {
@@ -81,7 +82,9 @@ static void expect_spread(struct machine *m)
     ck_assert(!page.more && page.text[0] == '\0');
 }
 
-START_TEST(lists_merge_unflushed_flushing_and_stored_keys)
+TEST_SETTINGS(.timeout_s = 120);
+
+TEST(lists_merge_unflushed_flushing_and_stored_keys)
 {
     struct machine m;
     spread(&m);
@@ -96,9 +99,8 @@ START_TEST(lists_merge_unflushed_flushing_and_stored_keys)
     expect_spread(&m);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(start_is_included_and_end_is_not)
+TEST(start_is_included_and_end_is_not)
 {
     struct machine m;
     spread(&m);
@@ -120,9 +122,8 @@ START_TEST(start_is_included_and_end_is_not)
     expect(&m, query, "", false);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(pages_continue_after_the_cursor)
+TEST(pages_continue_after_the_cursor)
 {
     struct machine m;
     spread(&m);
@@ -153,9 +154,8 @@ START_TEST(pages_continue_after_the_cursor)
     expect(&m, query, "b a", false);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(the_more_flag_is_exact)
+TEST(the_more_flag_is_exact)
 {
     struct machine m;
     machine_init(&m);
@@ -174,9 +174,8 @@ START_TEST(the_more_flag_is_exact)
     expect(&m, query, "b", false);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(prefixes_bound_both_ends)
+TEST(prefixes_bound_both_ends)
 {
     static const char *const keys[] = { "a", "a/", "a/1", "a/2", "a0", "b", "\xff", "\xff\xff",
                                         "\xff\xffz" };
@@ -210,9 +209,8 @@ START_TEST(prefixes_bound_both_ends)
     expect(&m, query, "", false);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(keys_of_maximum_size_work_as_bounds)
+TEST(keys_of_maximum_size_work_as_bounds)
 {
     char key[KEY_SIZE_MAX + 1];
     struct machine m;
@@ -237,9 +235,8 @@ START_TEST(keys_of_maximum_size_work_as_bounds)
     ck_assert_uint_eq(list(&m, query).n, 2);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(a_page_is_bounded_in_bytes)
+TEST(a_page_is_bounded_in_bytes)
 {
     enum { EXTRA = KV_ITEM_OVERHEAD + 1 };
     static char value[PAGE_BYTES_MAX];
@@ -268,19 +265,4 @@ START_TEST(a_page_is_bounded_in_bytes)
         ck_assert(!list(&m, query).more);
     }
     machine_fini(&m);
-}
-END_TEST
-
-int main(void)
-{
-    const TTest *const tests[] = {
-        lists_merge_unflushed_flushing_and_stored_keys,
-        start_is_included_and_end_is_not,
-        pages_continue_after_the_cursor,
-        the_more_flag_is_exact,
-        prefixes_bound_both_ends,
-        keys_of_maximum_size_work_as_bounds,
-        a_page_is_bounded_in_bytes,
-    };
-    return run_tests("lists", tests, sizeof tests / sizeof tests[0], 120);
 }

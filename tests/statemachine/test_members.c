@@ -3,6 +3,7 @@
 #include <holdfast/cluster_version.h>
 
 #include "statemachine_fixture.h"
+#include "tests/support/test.h"
 
 static struct configuration simple(const raft_id *voters, uint32_t n)
 {
@@ -58,7 +59,9 @@ static void expect_configuration(struct machine *m, const struct configuration *
     blob_unref(b);
 }
 
-START_TEST(the_first_configuration_survives_though_nothing_was_applied)
+TEST_SETTINGS(.timeout_s = 60);
+
+TEST(the_first_configuration_survives_though_nothing_was_applied)
 {
     struct machine m;
     struct configuration first = simple((raft_id[]){ 1, 2, 3 }, 3), none;
@@ -73,9 +76,8 @@ START_TEST(the_first_configuration_survives_though_nothing_was_applied)
     ck_assert(!statemachine_unsaved(m.sm));
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(every_part_of_a_configuration_survives)
+TEST(every_part_of_a_configuration_survives)
 {
     struct machine m;
     struct configuration joint = simple((raft_id[]){ 1, 2, 3, UINT64_MAX }, 4);
@@ -91,9 +93,8 @@ START_TEST(every_part_of_a_configuration_survives)
     expect_configuration(&m, &joint, 1);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(the_largest_configuration_survives)
+TEST(the_largest_configuration_survives)
 {
     struct machine m;
     struct configuration large = { .members = { .n = MEMBERS_MAX, .joint = true, .version = CLUSTER_VERSION_FIRST } };
@@ -111,7 +112,6 @@ START_TEST(the_largest_configuration_survives)
     expect_configuration(&m, &large, 1);
     machine_fini(&m);
 }
-END_TEST
 
 static uint32_t announced(struct machine *m)
 {
@@ -119,7 +119,7 @@ static uint32_t announced(struct machine *m)
     return statemachine_members(m->sm, members);
 }
 
-START_TEST(a_removed_member_loses_its_published_attributes_and_is_recorded_as_removed)
+TEST(a_removed_member_loses_its_published_attributes_and_is_recorded_as_removed)
 {
     struct machine m;
     struct configuration three = simple((raft_id[]){ 1, 2, 3 }, 3);
@@ -148,9 +148,8 @@ START_TEST(a_removed_member_loses_its_published_attributes_and_is_recorded_as_re
     ck_assert_uint_eq(announced(&m), 2);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(only_the_most_recently_removed_members_are_remembered)
+TEST(only_the_most_recently_removed_members_are_remembered)
 {
     struct machine m;
     machine_init(&m);
@@ -165,9 +164,8 @@ START_TEST(only_the_most_recently_removed_members_are_remembered)
     ck_assert(!statemachine_was_removed(m.sm, 100 + REMOVED_MAX + 2));
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(a_published_address_updates_the_configuration)
+TEST(a_published_address_updates_the_configuration)
 {
     struct machine m;
     struct configuration two = simple((raft_id[]){ 1, 2 }, 2);
@@ -179,9 +177,8 @@ START_TEST(a_published_address_updates_the_configuration)
     expect_configuration(&m, &two, 0);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(an_invalid_configuration_entry_changes_nothing)
+TEST(an_invalid_configuration_entry_changes_nothing)
 {
     struct machine m;
     struct configuration one = simple((raft_id[]){ 1 }, 1);
@@ -191,19 +188,4 @@ START_TEST(an_invalid_configuration_entry_changes_nothing)
     ck_assert_int_eq(statemachine_apply(m.sm, &entry, &m.result), ERR_FOREIGN);
     expect_configuration(&m, &one, 0);
     machine_fini(&m);
-}
-END_TEST
-
-int main(void)
-{
-    const TTest *const tests[] = {
-        the_first_configuration_survives_though_nothing_was_applied,
-        every_part_of_a_configuration_survives,
-        the_largest_configuration_survives,
-        a_removed_member_loses_its_published_attributes_and_is_recorded_as_removed,
-        only_the_most_recently_removed_members_are_remembered,
-        a_published_address_updates_the_configuration,
-        an_invalid_configuration_entry_changes_nothing,
-    };
-    return run_tests("the members in the state", tests, sizeof tests / sizeof tests[0], 60);
 }

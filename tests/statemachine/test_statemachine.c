@@ -1,10 +1,13 @@
 /* test_statemachine.c - what applying an entry promises, sentence by sentence. */
 #include "statemachine_fixture.h"
 #include "tests/statemachine/unknown_entries.h"
+#include "tests/support/test.h"
+
+TEST_SETTINGS(.timeout_s = 60);
 
 /* ---- revisions and versions */
 
-START_TEST(revision_is_1_when_empty)
+TEST(revision_is_1_when_empty)
 {
     struct machine m;
     machine_init(&m);
@@ -13,9 +16,8 @@ START_TEST(revision_is_1_when_empty)
     ck_assert_uint_eq(statemachine_keys(m.sm), 0);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(each_entry_that_changes_a_key_increments_the_revision)
+TEST(each_entry_that_changes_a_key_increments_the_revision)
 {
     struct machine m;
     machine_init(&m);
@@ -31,9 +33,8 @@ START_TEST(each_entry_that_changes_a_key_increments_the_revision)
     ck_assert_uint_eq(statemachine_revision(m.sm), 6);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(an_entry_without_changes_keeps_the_revision)
+TEST(an_entry_without_changes_keeps_the_revision)
 {
     struct machine m;
     struct member_info member = { 7, slice_text("node1"), slice_text("h:1"), slice_text("h:2") };
@@ -50,9 +51,8 @@ START_TEST(an_entry_without_changes_keeps_the_revision)
     ck_assert_uint_eq(statemachine_revision(m.sm), 2);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(versions_count_puts_and_reset_after_a_delete)
+TEST(versions_count_puts_and_reset_after_a_delete)
 {
     struct machine m;
     machine_init(&m);
@@ -80,9 +80,8 @@ START_TEST(versions_count_puts_and_reset_after_a_delete)
     ck_assert_uint_eq(statemachine_keys(m.sm), 1);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(versions_continue_across_flush_and_restart)
+TEST(versions_continue_across_flush_and_restart)
 {
     struct machine m;
     machine_init(&m);
@@ -95,11 +94,10 @@ START_TEST(versions_continue_across_flush_and_restart)
     ck_assert(!one->created && one->version == 3 && one->create_revision == 2 && one->revision == 4);
     machine_fini(&m);
 }
-END_TEST
 
 /* ---- batches */
 
-START_TEST(operations_see_earlier_operations_of_their_batch)
+TEST(operations_see_earlier_operations_of_their_batch)
 {
     struct machine m;
     machine_init(&m);
@@ -122,9 +120,8 @@ START_TEST(operations_see_earlier_operations_of_their_batch)
     ck_assert_str_eq(value_of(&m, "a"), "newer");
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(one_failed_condition_applies_nothing)
+TEST(one_failed_condition_applies_nothing)
 {
     struct machine m;
     machine_init(&m);
@@ -147,9 +144,8 @@ START_TEST(one_failed_condition_applies_nothing)
     ck_assert_ptr_null(value_of(&m, "d"));
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(a_failed_condition_returns_the_current_revision)
+TEST(a_failed_condition_returns_the_current_revision)
 {
     struct machine m;
     machine_init(&m);
@@ -172,10 +168,9 @@ START_TEST(a_failed_condition_returns_the_current_revision)
     }
     machine_fini(&m);
 }
-END_TEST
 
 /* B49: of two writes that were proposed on the same knowledge the second one loses. */
-START_TEST(conditions_are_evaluated_at_apply_time)
+TEST(conditions_are_evaluated_at_apply_time)
 {
     struct machine m;
     machine_init(&m);
@@ -189,9 +184,8 @@ START_TEST(conditions_are_evaluated_at_apply_time)
     ck_assert_str_eq(value_of(&m, "a"), "first");
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(a_batch_returns_no_more_than_its_size_limit)
+TEST(a_batch_returns_no_more_than_its_size_limit)
 {
     enum { GETS = 8, SIZE = BATCH_RESULT_MAX / GETS - KV_ITEM_OVERHEAD - 1 };
     static char value[SIZE];
@@ -216,9 +210,8 @@ START_TEST(a_batch_returns_no_more_than_its_size_limit)
     ck_assert(m.result.results[2 * GETS - 1].deferred);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(results_stay_valid_after_a_flush)
+TEST(results_stay_valid_after_a_flush)
 {
     struct machine m;
     machine_init(&m);
@@ -229,11 +222,10 @@ START_TEST(results_stay_valid_after_a_flush)
     ck_assert(slice_equal(value, slice_text("kept")));
     machine_fini(&m);
 }
-END_TEST
 
 /* ---- delete by prefix */
 
-START_TEST(delete_by_prefix_deletes_exactly_the_matching_keys)
+TEST(delete_by_prefix_deletes_exactly_the_matching_keys)
 {
     struct machine m;
     machine_init(&m);
@@ -258,9 +250,8 @@ START_TEST(delete_by_prefix_deletes_exactly_the_matching_keys)
     ck_assert_ptr_null(value_of(&m, "app"));
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(a_prefix_of_0xff_bytes_has_no_upper_bound)
+TEST(a_prefix_of_0xff_bytes_has_no_upper_bound)
 {
     struct machine m;
     machine_init(&m);
@@ -274,9 +265,8 @@ START_TEST(a_prefix_of_0xff_bytes_has_no_upper_bound)
     ck_assert_uint_eq(apply_one(&m, op_delete_prefix("\xff"))->results[0].deleted, 2);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(prefix_deletes_per_batch_are_limited)
+TEST(prefix_deletes_per_batch_are_limited)
 {
     struct machine m;
     struct kv_op ops[PROGRAM_RANGES_MAX + 1];
@@ -291,11 +281,10 @@ START_TEST(prefix_deletes_per_batch_are_limited)
     ck_assert_uint_eq(statemachine_keys(m.sm), 0);
     machine_fini(&m);
 }
-END_TEST
 
 /* ---- bytes */
 
-START_TEST(keys_and_values_may_contain_any_bytes)
+TEST(keys_and_values_may_contain_any_bytes)
 {
     static unsigned char key[KEY_SIZE_MAX], value[VALUE_SIZE_MAX];
     struct machine m;
@@ -330,9 +319,8 @@ START_TEST(keys_and_values_may_contain_any_bytes)
     }
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(an_unknown_entry_is_not_skipped)
+TEST(an_unknown_entry_is_not_skipped)
 {
     for (int i = 0; i < UNKNOWN_ENTRIES; i++) {
         struct machine m;
@@ -349,7 +337,6 @@ START_TEST(an_unknown_entry_is_not_skipped)
         machine_fini(&m);
     }
 }
-END_TEST
 
 /* ---- members */
 
@@ -372,7 +359,7 @@ static void expect_members(struct machine *m)
     ck_assert(slice_equal(members[2].http_addr, slice_text("h:2")));
 }
 
-START_TEST(published_member_attributes_are_stored)
+TEST(published_member_attributes_are_stored)
 {
     struct machine m;
     machine_init(&m);
@@ -390,9 +377,8 @@ START_TEST(published_member_attributes_are_stored)
     expect_members(&m);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(published_member_attributes_are_bounded)
+TEST(published_member_attributes_are_bounded)
 {
     struct machine m;
     machine_init(&m);
@@ -401,30 +387,4 @@ START_TEST(published_member_attributes_are_bounded)
     ck_assert_int_eq(announce(&m, MEMBERS_MAX + 1, "n")->err, ERR_TOO_LARGE);
     ck_assert_int_eq(announce(&m, 3, "again")->err, OK);
     machine_fini(&m);
-}
-END_TEST
-
-int main(void)
-{
-    const TTest *const tests[] = {
-        revision_is_1_when_empty,
-        each_entry_that_changes_a_key_increments_the_revision,
-        an_entry_without_changes_keeps_the_revision,
-        versions_count_puts_and_reset_after_a_delete,
-        versions_continue_across_flush_and_restart,
-        operations_see_earlier_operations_of_their_batch,
-        one_failed_condition_applies_nothing,
-        a_failed_condition_returns_the_current_revision,
-        conditions_are_evaluated_at_apply_time,
-        a_batch_returns_no_more_than_its_size_limit,
-        results_stay_valid_after_a_flush,
-        delete_by_prefix_deletes_exactly_the_matching_keys,
-        a_prefix_of_0xff_bytes_has_no_upper_bound,
-        prefix_deletes_per_batch_are_limited,
-        keys_and_values_may_contain_any_bytes,
-        an_unknown_entry_is_not_skipped,
-        published_member_attributes_are_stored,
-        published_member_attributes_are_bounded,
-    };
-    return run_tests("state machine", tests, sizeof tests / sizeof tests[0], 60);
 }

@@ -1,5 +1,6 @@
 /* test_txn.c - transactions: comparisons with the state before, one of two branches, counters, lists. */
 #include "statemachine_fixture.h"
+#include "tests/support/test.h"
 
 #include <holdfast/command_auth.h>
 #include <holdfast/command_header.h>
@@ -55,9 +56,11 @@ static bool holds(struct machine *m, struct kv_op comparison)
     return !result->otherwise;
 }
 
+TEST_SETTINGS(.timeout_s = 60);
+
 /* ---- comparisons */
 
-START_TEST(every_comparison_operator_works_on_every_target)
+TEST(every_comparison_operator_works_on_every_target)
 {
     struct machine m;
     machine_init(&m);
@@ -87,9 +90,8 @@ START_TEST(every_comparison_operator_works_on_every_target)
     ck_assert(!holds(&m, compare("a", ASPECT_EXISTS, RELATION_EQ, 0)));
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(an_absent_key_has_revision_0_version_0_and_no_value)
+TEST(an_absent_key_has_revision_0_version_0_and_no_value)
 {
     struct machine m;
     machine_init(&m);
@@ -101,9 +103,8 @@ START_TEST(an_absent_key_has_revision_0_version_0_and_no_value)
     ck_assert(!holds(&m, compare_value("a", RELATION_GTE, "")));
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(a_prefix_is_compared_key_by_key)
+TEST(a_prefix_is_compared_key_by_key)
 {
     struct machine m;
     machine_init(&m);
@@ -124,11 +125,10 @@ START_TEST(a_prefix_is_compared_key_by_key)
     ck_assert(holds(&m, each(compare_value("app/", RELATION_EQ, "x"))));
     machine_fini(&m);
 }
-END_TEST
 
 /* ---- branches */
 
-START_TEST(one_branch_is_applied_and_only_that)
+TEST(one_branch_is_applied_and_only_that)
 {
     struct machine m;
     machine_init(&m);
@@ -160,9 +160,8 @@ START_TEST(one_branch_is_applied_and_only_that)
     ck_assert(result->err == OK && !result->otherwise && result->revision == 3);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(a_transaction_branch_does_not_see_the_other)
+TEST(a_transaction_branch_does_not_see_the_other)
 {
     struct machine m;
     machine_init(&m);
@@ -178,9 +177,8 @@ START_TEST(a_transaction_branch_does_not_see_the_other)
     expect_verified(&m);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(a_failure_undoes_the_branch)
+TEST(a_failure_undoes_the_branch)
 {
     struct machine m;
     machine_init(&m);
@@ -196,7 +194,6 @@ START_TEST(a_failure_undoes_the_branch)
     expect_verified(&m);
     machine_fini(&m);
 }
-END_TEST
 
 /* ---- counters */
 
@@ -206,7 +203,7 @@ static enum err add(struct machine *m, const char *key, int64_t by)
     return apply_txn(m, &op, 0, 1, 0)->err;
 }
 
-START_TEST(add_increments_a_counter)
+TEST(add_increments_a_counter)
 {
     struct machine m;
     machine_init(&m);
@@ -229,9 +226,8 @@ START_TEST(add_increments_a_counter)
     expect_verified(&m);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(add_refuses_values_that_are_not_integers)
+TEST(add_refuses_values_that_are_not_integers)
 {
     static const char *const texts[] = { "", "-", "x", "1 ", " 1", "+1", "1.0", "1e3", "01", "-0", "00", "0x1",
                                          "9223372036854775808", "-9223372036854775809", "18446744073709551616", "1\n" };
@@ -248,7 +244,6 @@ START_TEST(add_refuses_values_that_are_not_integers)
     ck_assert_int_eq(add(&m, "n", 1), OK);
     machine_fini(&m);
 }
-END_TEST
 
 /* ---- lists */
 
@@ -269,7 +264,7 @@ static const char *keys_of(const struct kv_result *result)
     return text;
 }
 
-START_TEST(lists_see_the_operations_before_them)
+TEST(lists_see_the_operations_before_them)
 {
     struct machine m;
     machine_init(&m);
@@ -293,9 +288,8 @@ START_TEST(lists_see_the_operations_before_them)
     expect_verified(&m);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(lists_are_bounded)
+TEST(lists_are_bounded)
 {
     static char value[BATCH_RESULT_MAX / 7 + 1];
     struct machine m;
@@ -315,11 +309,10 @@ START_TEST(lists_are_bounded)
     ck_assert_uint_eq(result->failed_op, 6);
     machine_fini(&m);
 }
-END_TEST
 
 /* ---- limits */
 
-START_TEST(ranges_in_a_transaction_are_limited)
+TEST(ranges_in_a_transaction_are_limited)
 {
     struct machine m;
     struct kv_op ops[PROGRAM_RANGES_MAX + 1];
@@ -335,9 +328,8 @@ START_TEST(ranges_in_a_transaction_are_limited)
     ck_assert_int_eq(apply_txn(&m, ops, PROGRAM_RANGES_MAX, 0, 1)->err, OK);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(compared_keys_are_limited)
+TEST(compared_keys_are_limited)
 {
     enum { GUARDS = 250, SEARCH = 16, KEYS = (PROGRAM_READ_MAX / GUARDS - SEARCH) / 4 };
     struct machine m;
@@ -352,9 +344,8 @@ START_TEST(compared_keys_are_limited)
     ck_assert_uint_eq(m.result.failed_op, GUARDS - 1);
     machine_fini(&m);
 }
-END_TEST
 
-START_TEST(a_long_key_counts_as_many_compared_keys)
+TEST(a_long_key_counts_as_many_compared_keys)
 {
     enum { GUARDS = 250, WEIGHT = 4 + 64 * 18, KEYS = PROGRAM_READ_MAX / GUARDS / WEIGHT };
     static char key[KEY_SIZE_MAX + 1];
@@ -372,7 +363,6 @@ START_TEST(a_long_key_counts_as_many_compared_keys)
     ck_assert_int_eq(apply_txn(&m, ops, GUARDS, 0, 0)->err, ERR_TOO_LARGE);
     machine_fini(&m);
 }
-END_TEST
 
 /* ---- permissions: whatever a transaction names, whichever branch is applied */
 
@@ -396,7 +386,7 @@ static void make_tokens(struct machine *m)
     ck_assert_int_eq(machine_apply(m, command_encode_token(&token))->err, OK);
 }
 
-START_TEST(comparisons_and_both_branches_are_authorized)
+TEST(comparisons_and_both_branches_are_authorized)
 {
     struct machine m;
     machine_init(&m);
@@ -436,26 +426,4 @@ START_TEST(comparisons_and_both_branches_are_authorized)
     ck_assert_int_eq(txn_as(&m, 1, good, 3, 3, 0)->err, OK);
     ck_assert(!m.result.otherwise);
     machine_fini(&m);
-}
-END_TEST
-
-int main(void)
-{
-    const TTest *const tests[] = {
-        every_comparison_operator_works_on_every_target,
-        an_absent_key_has_revision_0_version_0_and_no_value,
-        a_prefix_is_compared_key_by_key,
-        one_branch_is_applied_and_only_that,
-        a_transaction_branch_does_not_see_the_other,
-        a_failure_undoes_the_branch,
-        add_increments_a_counter,
-        add_refuses_values_that_are_not_integers,
-        lists_see_the_operations_before_them,
-        lists_are_bounded,
-        ranges_in_a_transaction_are_limited,
-        compared_keys_are_limited,
-        a_long_key_counts_as_many_compared_keys,
-        comparisons_and_both_branches_are_authorized,
-    };
-    return run_tests("transactions", tests, sizeof tests / sizeof tests[0], 60);
 }

@@ -1,6 +1,7 @@
 /* test_write_buffer.c - the ordered map of changes: order, seeks, and its size. */
 #include "src/statemachine/mvcc/write_buffer.h"
 #include "statemachine_fixture.h"
+#include "tests/support/test.h"
 
 static void put(struct write_buffer *buffer, enum state_table table, const char *key,
                 const char *row)
@@ -13,7 +14,9 @@ static struct buffer_node *find(struct write_buffer *buffer, const char *key)
     return buffer_find(buffer, TABLE_KEYS, slice_text(key));
 }
 
-START_TEST(a_put_replaces_the_buffered_row)
+TEST_SETTINGS(.timeout_s = 60);
+
+TEST(a_put_replaces_the_buffered_row)
 {
     struct write_buffer buffer = { 0 };
     put(&buffer, TABLE_KEYS, "a", "first");
@@ -34,9 +37,8 @@ START_TEST(a_put_replaces_the_buffered_row)
     buffer_clear(&buffer);
     ck_assert_uint_eq(buffer.bytes, 0);
 }
-END_TEST
 
-START_TEST(a_key_that_only_the_buffer_had_leaves_no_tombstone)
+TEST(a_key_that_only_the_buffer_had_leaves_no_tombstone)
 {
     struct write_buffer buffer = { 0 };
     buffer_put(&buffer, TABLE_KEYS, slice_text("new"), 0, true);
@@ -50,9 +52,8 @@ START_TEST(a_key_that_only_the_buffer_had_leaves_no_tombstone)
     ck_assert(find(&buffer, "stored")->tombstone);
     buffer_clear(&buffer);
 }
-END_TEST
 
-START_TEST(a_large_buffer_is_not_kept_for_a_small_row)
+TEST(a_large_buffer_is_not_kept_for_a_small_row)
 {
     struct write_buffer buffer = { 0 };
     memset(buffer_put(&buffer, TABLE_KEYS, slice_text("a"), 100000, false), 'x', 100000);
@@ -61,9 +62,8 @@ START_TEST(a_large_buffer_is_not_kept_for_a_small_row)
     ck_assert_uint_lt(buffer.bytes, 200);
     buffer_clear(&buffer);
 }
-END_TEST
 
-START_TEST(seeks_find_neighbours_in_their_own_table)
+TEST(seeks_find_neighbours_in_their_own_table)
 {
     static const struct { const char *key, *forward, *backward; } cases[] = {
         { "", "b", "ff" }, { "a", "b", NULL }, { "b", "b", "b" }, { "c", "d", "b" },
@@ -95,9 +95,8 @@ START_TEST(seeks_find_neighbours_in_their_own_table)
     ck_assert_ptr_null(buffer_step(node, false));
     buffer_clear(&buffer);
 }
-END_TEST
 
-START_TEST(an_empty_row_is_not_a_tombstone)
+TEST(an_empty_row_is_not_a_tombstone)
 {
     struct write_buffer buffer = { 0 };
     struct state_change change;
@@ -107,10 +106,9 @@ START_TEST(an_empty_row_is_not_a_tombstone)
     ck_assert_uint_eq(change.value.size, 0);
     buffer_clear(&buffer);
 }
-END_TEST
 
 /* Zeros at the end, and ends on both sides of what a node keeps of the key. */
-START_TEST(keys_are_ordered_bytewise)
+TEST(keys_are_ordered_bytewise)
 {
     static const unsigned char letters[] = { 0, 1, 'a', 255 };
     struct write_buffer buffer = { 0 };
@@ -133,9 +131,8 @@ START_TEST(keys_are_ordered_bytewise)
     ck_assert_uint_gt(buffer.n, 1000);
     buffer_clear(&buffer);
 }
-END_TEST
 
-START_TEST(the_usage_returns_to_zero_after_random_changes)
+TEST(the_usage_returns_to_zero_after_random_changes)
 {
     struct write_buffer buffer = { 0 };
     uint64_t seed = 3;
@@ -155,19 +152,4 @@ START_TEST(the_usage_returns_to_zero_after_random_changes)
     struct buffer_usage usage = buffer_usage_of(&buffer);
     ck_assert(usage.bytes == 0 && usage.appended_bytes == 0 && usage.index_pages == 0);
     buffer_clear(&buffer);
-}
-END_TEST
-
-int main(void)
-{
-    const TTest *const tests[] = {
-        a_put_replaces_the_buffered_row,
-        a_key_that_only_the_buffer_had_leaves_no_tombstone,
-        a_large_buffer_is_not_kept_for_a_small_row,
-        seeks_find_neighbours_in_their_own_table,
-        an_empty_row_is_not_a_tombstone,
-        keys_are_ordered_bytewise,
-        the_usage_returns_to_zero_after_random_changes,
-    };
-    return run_tests("write buffer", tests, sizeof tests / sizeof tests[0], 60);
 }

@@ -5,6 +5,7 @@
 #include "src/storage/lmdb/loop_reader.h"
 #include "src/storage/lmdb_internals/lmdb_private.h"
 #include "src/storage/lmdb_internals/reader_table.h"
+#include "tests/support/test.h"
 
 #include <holdfast/readonly.h>
 
@@ -101,9 +102,11 @@ static void reopen_checked(void)
     harness_reopen(&h);
 }
 
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 120);
+
 /* ---- small maps */
 
-START_TEST(allocated_blocks_survive_a_restart_but_not_a_rewrite)
+TEST(allocated_blocks_survive_a_restart_but_not_a_rewrite)
 {
     allocate_both(8 * MIB);
     ck_assert(write_log(job_entries(1, 1, 1, 1, 100)));
@@ -114,9 +117,8 @@ START_TEST(allocated_blocks_survive_a_restart_but_not_a_rewrite)
     ck_assert_int_eq(rewrite_log(&h, NULL), OK);
     ck_assert_uint_eq(log_now().space.allocated_bytes, 3 * MIB); /* only a reserve for deletes */
 }
-END_TEST
 
-START_TEST(a_full_state_reuses_what_the_last_flush_freed)
+TEST(a_full_state_reuses_what_the_last_flush_freed)
 {
     enum { FULL = ROWS / 16 * 14 };
     ck_assert(write_rows(0, FULL, 1, true));
@@ -126,9 +128,8 @@ START_TEST(a_full_state_reuses_what_the_last_flush_freed)
     }
     ck_assert(!write_rows(FULL, ROWS, 1, true));
 }
-END_TEST
 
-START_TEST(an_installation_drops_a_blocked_job)
+TEST(an_installation_drops_a_blocked_job)
 {
     struct harness leader;
     struct snapshot_info info;
@@ -146,7 +147,6 @@ START_TEST(an_installation_drops_a_blocked_job)
     ck_assert(write_rows(0, 10, 1, true));
     harness_fini(&leader);
 }
-END_TEST
 
 static bool count_sound(void *count, const struct readonly_entry *entry)
 {
@@ -176,7 +176,7 @@ static void expect_entries(raft_index base, raft_index last)
 }
 
 /* Each round fills the log as the node would, and then cuts it at both ends. */
-START_TEST(entries_of_any_size_can_use_all_free_pages_of_the_log)
+TEST(entries_of_any_size_can_use_all_free_pages_of_the_log)
 {
     static const size_t sizes[] = { 2100, 11 * MIB, 34700, MIB, 300, 4100, 70000 };
     struct state_change applied = set_text(TABLE_META, "applied_index", "99999999");
@@ -202,7 +202,6 @@ START_TEST(entries_of_any_size_can_use_all_free_pages_of_the_log)
     expect_entries(base, last);
     ck_assert(!write_log(job_entries(1, last + 1, 16, 1, MIB)));
 }
-END_TEST
 
 /* ---- a file whose tail is worn out */
 
@@ -246,7 +245,7 @@ static bool apply(struct committer *committer, struct edit *edit)
     return committer_write(committer, ATTEMPT_SINGLE_PAGES, build_edit, edit);
 }
 
-START_TEST(many_pages_can_be_freed_without_adjacent_free_pages)
+LOOP_TEST(many_pages_can_be_freed_without_adjacent_free_pages, 0, 2)
 {
     struct committer committer = { 0 };
     MDB_env *env;
@@ -274,7 +273,6 @@ START_TEST(many_pages_can_be_freed_without_adjacent_free_pages)
     ck_assert_int_eq(readonly_check_pages(readonly), OK);
     readonly_close(readonly);
 }
-END_TEST
 
 /* ---- small disks */
 
@@ -295,7 +293,17 @@ static void fill_disk(void)
     close(fd);
 }
 
-START_TEST(allocated_blocks_can_be_used_after_a_restart_on_a_full_disk)
+/* Gives this process and its children mounts of their own.  Returns NULL, or why that failed. */
+static const char *make_mounts_private(void)
+{
+    if (unshare(CLONE_NEWNS) == 0 && mount("none", "/", "none", MS_REC | MS_PRIVATE, NULL) == 0)
+        return NULL;
+    return "the tests with small disks need root";
+}
+
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 120, .skip_reason = make_mounts_private());
+
+TEST(allocated_blocks_can_be_used_after_a_restart_on_a_full_disk)
 {
     move_to("tmpfs", "size=24m,mode=700");
     allocate_both(4 * MIB);
@@ -316,9 +324,8 @@ START_TEST(allocated_blocks_can_be_used_after_a_restart_on_a_full_disk)
     ck_assert_uint_eq(state_now().space.disk_bytes, log_now().space.disk_bytes);
     ck_assert(!log_now().space.was_refused);
 }
-END_TEST
 
-START_TEST(the_holes_of_a_sparse_copy_do_not_count)
+TEST(the_holes_of_a_sparse_copy_do_not_count)
 {
     move_to("tmpfs", "size=24m,mode=700");
     harness_close(&h);
@@ -330,9 +337,8 @@ START_TEST(the_holes_of_a_sparse_copy_do_not_count)
     ck_assert_int_eq(unlink(path_of("state/filler")), 0);
     wait_state(&h, 1);
 }
-END_TEST
 
-START_TEST(recover_fails_on_a_full_disk)
+TEST(recover_fails_on_a_full_disk)
 {
     struct recovery recovery;
     move_to("tmpfs", "size=24m,mode=700");
@@ -343,9 +349,8 @@ START_TEST(recover_fails_on_a_full_disk)
     ck_assert_int_eq(data_directory_recover(h.dir, &request, &recovery, h.message), ERR_NO_SPACE);
     ck_assert_msg(strstr(h.message, "the disk is full") != NULL, "%s", h.message);
 }
-END_TEST
 
-START_TEST(a_file_system_without_a_size_is_not_full)
+LOOP_TEST(a_file_system_without_a_size_is_not_full, 0, 2)
 {
     move_to(_i == 0 ? "ramfs" : "tmpfs", _i == 0 ? "mode=700" : "size=0,mode=700");
     allocate_both(2 * MIB);
@@ -353,32 +358,4 @@ START_TEST(a_file_system_without_a_size_is_not_full)
     ck_assert_uint_eq(state_now().space.disk_bytes, UINT64_MAX);
     ck_assert_uint_eq(state_now().space.snapshot_bytes, state_now().space.limit_bytes);
     ck_assert_int_eq(rewrite_log(&h, NULL), OK);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("allocation");
-    TCase *tcase = tcase_create("LMDB");
-    tcase_add_checked_fixture(tcase, setup, teardown);
-    tcase_set_timeout(tcase, 120);
-    tcase_add_test(tcase, allocated_blocks_survive_a_restart_but_not_a_rewrite);
-    tcase_add_test(tcase, a_full_state_reuses_what_the_last_flush_freed);
-    tcase_add_test(tcase, an_installation_drops_a_blocked_job);
-    tcase_add_test(tcase, entries_of_any_size_can_use_all_free_pages_of_the_log);
-    tcase_add_loop_test(tcase, many_pages_can_be_freed_without_adjacent_free_pages, 0, 2);
-    if (unshare(CLONE_NEWNS) == 0 && mount("none", "/", "none", MS_REC | MS_PRIVATE, NULL) == 0) {
-        tcase_add_test(tcase, allocated_blocks_can_be_used_after_a_restart_on_a_full_disk);
-        tcase_add_test(tcase, the_holes_of_a_sparse_copy_do_not_count);
-        tcase_add_test(tcase, recover_fails_on_a_full_disk);
-        tcase_add_loop_test(tcase, a_file_system_without_a_size_is_not_full, 0, 2);
-    } else {
-        puts("skipping the tests with small disks: they need root");
-    }
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -4,6 +4,7 @@
  * HOLDFAST_TRIALS: how many; HOLDFAST_SEED: the number of the first. */
 #include "state_file.h"
 #include "tests/statemachine/statemachine_fixture.h"
+#include "tests/support/test.h"
 
 #include <holdfast/command_header.h>
 
@@ -200,7 +201,21 @@ static void begin_trial(uint64_t seed)
     end_phase();
 }
 
-START_TEST(the_file_grows_by_no_more_than_the_charge_and_what_a_flush_rewrites)
+static int first_seed(void)
+{
+    const char *seed = getenv("HOLDFAST_SEED");
+    return seed != NULL ? (int)(strtoul(seed, NULL, 10) % (1 << 30)) : 1;
+}
+
+static int n_trials(void)
+{
+    const char *trials = getenv("HOLDFAST_TRIALS");
+    return trials != NULL ? atoi(trials) : 32;
+}
+
+TEST_SETTINGS(.timeout_s = 120);
+
+LOOP_TEST(the_file_grows_by_no_more_than_the_charge_and_what_a_flush_rewrites, first_seed(), first_seed() + n_trials())
 {
     begin_trial((uint64_t)_i);
     struct MDB_txn *pin = state_file_pin(&t.h);
@@ -224,12 +239,11 @@ START_TEST(the_file_grows_by_no_more_than_the_charge_and_what_a_flush_rewrites)
     statemachine_free(t.sm);
     harness_fini(&t.h);
 }
-END_TEST
 
 static const size_t imported_sizes[] = { 170, 300, 650, 1000, 1950, 1960 };
 
 /* Short keys overpay least, and a descending order leaves each page half empty. */
-START_TEST(rows_that_an_import_inserts_are_paid_for)
+LOOP_TEST(rows_that_an_import_inserts_are_paid_for, 0, sizeof imported_sizes / sizeof imported_sizes[0])
 {
     begin_trial(1);
     t.key_size = 4;
@@ -241,24 +255,4 @@ START_TEST(rows_that_an_import_inserts_are_paid_for)
     import_keys();
     statemachine_free(t.sm);
     harness_fini(&t.h);
-}
-END_TEST
-
-int main(void)
-{
-    const char *seed = getenv("HOLDFAST_SEED"), *trials = getenv("HOLDFAST_TRIALS");
-    int first = seed != NULL ? (int)(strtoul(seed, NULL, 10) % (1 << 30)) : 1;
-    Suite *suite = suite_create("charged growth");
-    TCase *tcase = tcase_create("LMDB");
-    tcase_set_timeout(tcase, 120);
-    tcase_add_loop_test(tcase, the_file_grows_by_no_more_than_the_charge_and_what_a_flush_rewrites,
-                        first, first + (trials != NULL ? atoi(trials) : 32));
-    tcase_add_loop_test(tcase, rows_that_an_import_inserts_are_paid_for, 0,
-                        sizeof imported_sizes / sizeof imported_sizes[0]);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

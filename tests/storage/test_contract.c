@@ -2,6 +2,7 @@
  * in-memory stores. */
 #include "harness.h"
 #include "tests/storage/memory_faults.h"
+#include "tests/support/test.h"
 
 #include <holdfast/log_record.h>
 
@@ -10,9 +11,11 @@
 
 static struct harness h;
 
+TEST_SETTINGS(.timeout_s = 120);
+
 /* ---- the log */
 
-START_TEST(a_new_log_is_empty)
+LOOP_TEST(a_new_log_is_empty, 0, KINDS)
 {
     harness_init(&h, (enum kind)_i);
     struct log_boot boot;
@@ -25,9 +28,8 @@ START_TEST(a_new_log_is_empty)
     expect_log(&h, 1, "");
     harness_fini(&h);
 }
-END_TEST
 
-START_TEST(entries_come_back_as_they_were_stored)
+LOOP_TEST(entries_come_back_as_they_were_stored, 0, KINDS)
 {
     harness_init(&h, (enum kind)_i);
     submit(&h, job_entries(1, 1, 3, 1, 0));
@@ -41,9 +43,8 @@ START_TEST(entries_come_back_as_they_were_stored)
     expect_log(&h, 1, "1*3 2*4");
     harness_fini(&h);
 }
-END_TEST
 
-START_TEST(completions_come_in_the_order_of_submission)
+LOOP_TEST(completions_come_in_the_order_of_submission, 0, KINDS)
 {
     harness_init(&h, (enum kind)_i);
     for (raft_ticket t = 1; t <= 1000; t++)
@@ -60,10 +61,9 @@ START_TEST(completions_come_in_the_order_of_submission)
     ck_assert_uint_gt(stats.used_bytes, stats.bytes_written / 2);
     harness_fini(&h);
 }
-END_TEST
 
 /* Removing a conflicting suffix and appending are one transaction. */
-START_TEST(a_log_write_truncates_the_log_and_then_appends)
+LOOP_TEST(a_log_write_truncates_the_log_and_then_appends, 0, KINDS)
 {
     harness_init(&h, (enum kind)_i);
     submit(&h, job_entries(1, 1, 10, 1, 50));
@@ -84,9 +84,8 @@ START_TEST(a_log_write_truncates_the_log_and_then_appends)
     expect_log(&h, 1, "5*3");
     harness_fini(&h);
 }
-END_TEST
 
-START_TEST(term_and_vote_survive_and_can_be_read_as_text)
+LOOP_TEST(term_and_vote_survive_and_can_be_read_as_text, 0, KINDS)
 {
     harness_init(&h, (enum kind)_i);
     expect_meta(&h, "term", "0");
@@ -107,9 +106,8 @@ START_TEST(term_and_vote_survive_and_can_be_read_as_text)
     expect_meta(&h, "vote", "fedcba9876543210");
     harness_fini(&h);
 }
-END_TEST
 
-START_TEST(the_metadata_table_stores_the_identity_and_custom_rows)
+LOOP_TEST(the_metadata_table_stores_the_identity_and_custom_rows, 0, KINDS)
 {
     harness_init(&h, (enum kind)_i);
     char long_text[META_TEXT_MAX];
@@ -137,9 +135,8 @@ START_TEST(the_metadata_table_stores_the_identity_and_custom_rows)
     ck_assert_str_ne(incarnation, "00000000000000000000000000000000");
     harness_fini(&h);
 }
-END_TEST
 
-START_TEST(startup_finds_the_start_of_every_term)
+LOOP_TEST(startup_finds_the_start_of_every_term, 0, KINDS)
 {
     harness_init(&h, (enum kind)_i);
     /* Runs of length 1, 2, ... 9, 1, 200, 1. */
@@ -154,7 +151,6 @@ START_TEST(startup_finds_the_start_of_every_term)
     expect_log(&h, 1, "1*1 3*2 4*3 6*4 7*5 9*6 10*7 12*8 13*9 15*1 16*200 18*1");
     harness_fini(&h);
 }
-END_TEST
 
 static bool stop_at_three(void *arg, raft_index index, struct slice record)
 {
@@ -163,7 +159,7 @@ static bool stop_at_three(void *arg, raft_index index, struct slice record)
     return index < 3;
 }
 
-START_TEST(a_read_stops_when_the_callback_returns_false)
+LOOP_TEST(a_read_stops_when_the_callback_returns_false, 0, KINDS)
 {
     harness_init(&h, (enum kind)_i);
     submit(&h, job_entries(1, 1, 10, 1, 20));
@@ -173,9 +169,8 @@ START_TEST(a_read_stops_when_the_callback_returns_false)
     ck_assert_uint_eq(last, 3);
     harness_fini(&h);
 }
-END_TEST
 
-START_TEST(close_completes_submitted_writes)
+LOOP_TEST(close_completes_submitted_writes, 0, KINDS)
 {
     harness_init(&h, (enum kind)_i);
     if (h.kind == KIND_MEMORY)
@@ -190,11 +185,10 @@ START_TEST(close_completes_submitted_writes)
     expect_value(&h, TABLE_KEYS, "k", "v");
     harness_fini(&h);
 }
-END_TEST
 
 /* ---- the state */
 
-START_TEST(a_batch_sets_and_deletes)
+LOOP_TEST(a_batch_sets_and_deletes, 0, KINDS)
 {
     harness_init(&h, (enum kind)_i);
     struct state_change first[] = {
@@ -217,10 +211,9 @@ START_TEST(a_batch_sets_and_deletes)
     expect_value(&h, TABLE_MEMBERS, "b", NULL);
     harness_fini(&h);
 }
-END_TEST
 
 /* The log's writer takes 64 MiB at a time; nobody submits anything to wake it for the rest. */
-START_TEST(writes_that_exceed_one_transaction_go_into_the_next)
+LOOP_TEST(writes_that_exceed_one_transaction_go_into_the_next, 0, KINDS)
 {
     enum { JOBS = 5, ENTRIES = 10, SIZE = 2000000 };
     harness_init(&h, (enum kind)_i);
@@ -240,9 +233,8 @@ START_TEST(writes_that_exceed_one_transaction_go_into_the_next)
     expect_value(&h, TABLE_KEYS, "b", "2");
     harness_fini(&h);
 }
-END_TEST
 
-START_TEST(the_longest_key_and_value_fit)
+LOOP_TEST(the_longest_key_and_value_fit, 0, KINDS)
 {
     harness_init(&h, (enum kind)_i);
     unsigned char key[STATE_KEY_MAX];
@@ -265,7 +257,6 @@ START_TEST(the_longest_key_and_value_fit)
     blob_unref(value);
     harness_fini(&h);
 }
-END_TEST
 
 /* The keys that a walk visits, joined; ends with '.' when nothing is left. */
 static void walk_keys(struct state_cursor *cursor, const char *from, bool backward, char *out)
@@ -285,7 +276,7 @@ static void walk_keys(struct state_cursor *cursor, const char *from, bool backwa
     out[used + 1] = '\0';
 }
 
-START_TEST(cursors_iterate_in_both_directions_from_any_key)
+LOOP_TEST(cursors_iterate_in_both_directions_from_any_key, 0, KINDS)
 {
     harness_init(&h, (enum kind)_i);
     struct state_change changes[] = {
@@ -332,9 +323,8 @@ START_TEST(cursors_iterate_in_both_directions_from_any_key)
     h.state->ops->read_end(h.state);
     harness_fini(&h);
 }
-END_TEST
 
-START_TEST(a_read_sees_one_state_while_a_batch_is_written)
+LOOP_TEST(a_read_sees_one_state_while_a_batch_is_written, 0, KINDS)
 {
     harness_init(&h, (enum kind)_i);
     struct state_change old[] = { set_text(TABLE_KEYS, "a", "old"), set_text(TABLE_KEYS, "b", "old") };
@@ -356,9 +346,8 @@ START_TEST(a_read_sees_one_state_while_a_batch_is_written)
     expect_value(&h, TABLE_KEYS, "b", "new");
     harness_fini(&h);
 }
-END_TEST
 
-START_TEST(a_batch_can_hold_ten_thousand_keys)
+LOOP_TEST(a_batch_can_hold_ten_thousand_keys, 0, KINDS)
 {
     enum { KEYS = 10000 };
     harness_init(&h, (enum kind)_i);
@@ -389,33 +378,4 @@ START_TEST(a_batch_can_hold_ten_thousand_keys)
     ck_assert_uint_gt(stats.used_bytes, KEYS / 2 * 16);
     ck_assert_uint_gt(stats.map_bytes, stats.used_bytes);
     harness_fini(&h);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("storage contract");
-    TCase *tcase = tcase_create("memory (0) and LMDB (1)");
-    tcase_set_timeout(tcase, 120);
-    tcase_add_loop_test(tcase, a_new_log_is_empty, 0, KINDS);
-    tcase_add_loop_test(tcase, entries_come_back_as_they_were_stored, 0, KINDS);
-    tcase_add_loop_test(tcase, completions_come_in_the_order_of_submission, 0, KINDS);
-    tcase_add_loop_test(tcase, a_log_write_truncates_the_log_and_then_appends, 0, KINDS);
-    tcase_add_loop_test(tcase, term_and_vote_survive_and_can_be_read_as_text, 0, KINDS);
-    tcase_add_loop_test(tcase, the_metadata_table_stores_the_identity_and_custom_rows, 0, KINDS);
-    tcase_add_loop_test(tcase, startup_finds_the_start_of_every_term, 0, KINDS);
-    tcase_add_loop_test(tcase, a_read_stops_when_the_callback_returns_false, 0, KINDS);
-    tcase_add_loop_test(tcase, close_completes_submitted_writes, 0, KINDS);
-    tcase_add_loop_test(tcase, a_batch_sets_and_deletes, 0, KINDS);
-    tcase_add_loop_test(tcase, writes_that_exceed_one_transaction_go_into_the_next, 0, KINDS);
-    tcase_add_loop_test(tcase, the_longest_key_and_value_fit, 0, KINDS);
-    tcase_add_loop_test(tcase, cursors_iterate_in_both_directions_from_any_key, 0, KINDS);
-    tcase_add_loop_test(tcase, a_read_sees_one_state_while_a_batch_is_written, 0, KINDS);
-    tcase_add_loop_test(tcase, a_batch_can_hold_ten_thousand_keys, 0, KINDS);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

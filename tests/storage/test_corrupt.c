@@ -3,6 +3,7 @@
 #include "harness.h"
 #include "src/storage/lmdb/log_row.h"
 #include "tests/storage/memory_faults.h"
+#include "tests/support/test.h"
 
 #include <holdfast/log_record.h>
 
@@ -66,7 +67,7 @@ static bool count(void *arg, raft_index index, struct slice record)
     return true;
 }
 
-START_TEST(a_flipped_bit_in_a_record_is_corruption)
+LOOP_TEST(a_flipped_bit_in_a_record_is_corruption, 0, KINDS)
 {
     enum { SIZE = 100, BITS = 8 * (RECORD_HEADER_SIZE + SIZE) };
     static const size_t bits[] = { 0, 77, 8 * RECORD_HEADER_SIZE, BITS - 1 };
@@ -86,9 +87,8 @@ START_TEST(a_flipped_bit_in_a_record_is_corruption)
         harness_fini(&h);
     }
 }
-END_TEST
 
-START_TEST(startup_detects_a_corrupt_last_record)
+LOOP_TEST(startup_detects_a_corrupt_last_record, 0, KINDS)
 {
     harness_init(&h, (enum kind)_i);
     submit(&h, job_entries(1, 1, 9, 1, 100));
@@ -98,9 +98,8 @@ START_TEST(startup_detects_a_corrupt_last_record)
     ck_assert_int_eq(h.log->ops->boot(h.log, &boot), ERR_CORRUPT);
     harness_fini(&h);
 }
-END_TEST
 
-START_TEST(startup_detects_decreasing_terms)
+LOOP_TEST(startup_detects_decreasing_terms, 0, KINDS)
 {
     harness_init(&h, (enum kind)_i);
     submit(&h, job_entries(1, 1, 3, 5, 10));
@@ -110,9 +109,8 @@ START_TEST(startup_detects_decreasing_terms)
     ck_assert_int_eq(h.log->ops->boot(h.log, &boot), ERR_CORRUPT);
     harness_fini(&h);
 }
-END_TEST
 
-START_TEST(a_flipped_bit_in_a_value_is_corruption)
+LOOP_TEST(a_flipped_bit_in_a_value_is_corruption, 0, KINDS)
 {
     static const char text[] = "a value that stands nowhere else";
     struct slice key, value;
@@ -140,7 +138,6 @@ START_TEST(a_flipped_bit_in_a_value_is_corruption)
     h.state->ops->read_end(h.state);
     harness_fini(&h);
 }
-END_TEST
 
 /* ---- LMDB only: external changes to the files */
 
@@ -173,7 +170,7 @@ static void move_value(MDB_txn *txn, MDB_dbi dbi)
     ck_assert_int_eq(mdb_put(txn, dbi, &to, &value, 0), 0);
 }
 
-START_TEST(a_value_under_another_key_is_corruption)
+TEST(a_value_under_another_key_is_corruption)
 {
     struct slice value;
     harness_init(&h, KIND_LMDB);
@@ -188,7 +185,6 @@ START_TEST(a_value_under_another_key_is_corruption)
     h.state->ops->read_end(h.state);
     harness_fini(&h);
 }
-END_TEST
 
 /* The number of keys after "key-0" that are below the bound; -1: damage was found. */
 static int count_below(const char *bound)
@@ -207,7 +203,7 @@ static int count_below(const char *bound)
     return err == ERR_CORRUPT ? -1 : (int)steps;
 }
 
-START_TEST(a_damaged_key_never_changes_a_count)
+LOOP_TEST(a_damaged_key_never_changes_a_count, 0, 3)
 {
     static const char *const keys[] = { "key-0", "key-1", "key-2", "key-3", "key-4", "key-5" };
     struct state_change changes[6];
@@ -225,7 +221,6 @@ START_TEST(a_damaged_key_never_changes_a_count)
     }
     harness_fini(&h);
 }
-END_TEST
 
 enum { MANY = 600 };
 
@@ -252,7 +247,7 @@ static int count_in_runs(struct slice bound, uint64_t most, int *runs)
 }
 
 /* Round 0: short keys; 1: some are long; later: one is damaged, at some place in its page. */
-START_TEST(a_count_that_leaps_over_pages_is_exact)
+LOOP_TEST(a_count_that_leaps_over_pages_is_exact, 0, 50)
 {
     static char keys[MANY][1024];
     static struct state_change changes[MANY];
@@ -275,7 +270,6 @@ START_TEST(a_count_that_leaps_over_pages_is_exact)
     ck_assert(_i > 0 || runs < 10);
     harness_fini(&h);
 }
-END_TEST
 
 static void make_hole(MDB_txn *txn, MDB_dbi dbi)
 {
@@ -296,7 +290,7 @@ static void flip_in_row(MDB_txn *txn, MDB_dbi dbi)
     ck_assert_int_eq(mdb_put(txn, dbi, &key, &value, 0), 0);
 }
 
-START_TEST(a_flipped_bit_in_the_count_or_a_size_of_a_row_is_corruption)
+TEST(a_flipped_bit_in_the_count_or_a_size_of_a_row_is_corruption)
 {
     enum { COUNT_AT = 4, FIRST_RECORD_AT = 12 };
     harness_init(&h, KIND_LMDB);
@@ -316,9 +310,8 @@ START_TEST(a_flipped_bit_in_the_count_or_a_size_of_a_row_is_corruption)
     }
     harness_fini(&h);
 }
-END_TEST
 
-START_TEST(compaction_removes_a_damaged_row_without_reading_it)
+TEST(compaction_removes_a_damaged_row_without_reading_it)
 {
     harness_init(&h, KIND_LMDB);
     for (raft_index row = 0; row < 3; row++)
@@ -333,7 +326,6 @@ START_TEST(compaction_removes_a_damaged_row_without_reading_it)
     expect_log(&h, 8, "1*2");
     harness_fini(&h);
 }
-END_TEST
 
 static void expect_open_error(enum err expected, const char *part)
 {
@@ -344,7 +336,7 @@ static void expect_open_error(enum err expected, const char *part)
     h.log = NULL;
 }
 
-START_TEST(a_hole_in_the_log_is_corruption)
+TEST(a_hole_in_the_log_is_corruption)
 {
     harness_init(&h, KIND_LMDB);
     for (raft_index index = 1; index <= 5; index++) /* a row for each */
@@ -355,9 +347,8 @@ START_TEST(a_hole_in_the_log_is_corruption)
     expect_open_error(ERR_CORRUPT, "has a gap");
     harness_fini(&h);
 }
-END_TEST
 
-START_TEST(a_damaged_transaction_number_does_not_drop_the_last_commit)
+LOOP_TEST(a_damaged_transaction_number_does_not_drop_the_last_commit, 0, 2)
 {
     enum { NUMBER_AT = 144 }; /* in a meta page */
     char path[128];
@@ -383,10 +374,9 @@ START_TEST(a_damaged_transaction_number_does_not_drop_the_last_commit)
     close(fd);
     harness_fini(&h);
 }
-END_TEST
 
 /* Detected at open, not by a SIGBUS at the first read past the end. */
-START_TEST(a_truncated_file_is_corruption)
+TEST(a_truncated_file_is_corruption)
 {
     static const char *const names[] = { "log/data.mdb", "state/data.mdb" };
     for (size_t i = 0; i < 2; i++) {
@@ -406,7 +396,6 @@ START_TEST(a_truncated_file_is_corruption)
         harness_fini(&h);
     }
 }
-END_TEST
 
 /* ---- the rows of `meta` */
 
@@ -465,7 +454,7 @@ static void add_to_byte(const char *environment, off_t at, int difference)
     close(fd);
 }
 
-START_TEST(each_changed_byte_of_a_meta_row_is_corruption)
+LOOP_TEST(each_changed_byte_of_a_meta_row_is_corruption, 0, 2)
 {
     const char *environment = open_with_rows(_i);
     edit(environment, "meta", locate_rows);
@@ -480,9 +469,8 @@ START_TEST(each_changed_byte_of_a_meta_row_is_corruption)
     ck_assert_int_eq(try_opening(), OK);
     harness_fini(&h);
 }
-END_TEST
 
-START_TEST(a_meta_row_that_its_page_has_lost_is_corruption)
+LOOP_TEST(a_meta_row_that_its_page_has_lost_is_corruption, 0, 2)
 {
     enum { END_OF_POINTERS = 12 }; /* in the header of a page; each row has one of two bytes */
     const char *environment = open_with_rows(_i);
@@ -492,7 +480,6 @@ START_TEST(a_meta_row_that_its_page_has_lost_is_corruption)
     ck_assert_msg(strstr(h.message, "is damaged or missing") != NULL, "%s", h.message);
     harness_fini(&h);
 }
-END_TEST
 
 static void copy_cluster_to_vote(MDB_txn *txn, MDB_dbi dbi)
 {
@@ -503,38 +490,10 @@ static void copy_cluster_to_vote(MDB_txn *txn, MDB_dbi dbi)
     ck_assert_int_eq(mdb_put(txn, dbi, &to, &value, 0), 0);
 }
 
-START_TEST(the_value_of_another_meta_row_is_corruption)
+TEST(the_value_of_another_meta_row_is_corruption)
 {
     edit(open_with_rows(0), "meta", copy_cluster_to_vote);
     ck_assert_int_eq(try_opening(), ERR_CORRUPT);
     ck_assert_msg(strstr(h.message, "\"vote\"") != NULL, "%s", h.message);
     harness_fini(&h);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("storage corruption");
-    TCase *tcase = tcase_create("noticed");
-    tcase_add_loop_test(tcase, a_flipped_bit_in_a_record_is_corruption, 0, KINDS);
-    tcase_add_loop_test(tcase, startup_detects_a_corrupt_last_record, 0, KINDS);
-    tcase_add_loop_test(tcase, startup_detects_decreasing_terms, 0, KINDS);
-    tcase_add_loop_test(tcase, a_flipped_bit_in_a_value_is_corruption, 0, KINDS);
-    tcase_add_test(tcase, a_value_under_another_key_is_corruption);
-    tcase_add_test(tcase, a_flipped_bit_in_the_count_or_a_size_of_a_row_is_corruption);
-    tcase_add_test(tcase, compaction_removes_a_damaged_row_without_reading_it);
-    tcase_add_loop_test(tcase, a_damaged_transaction_number_does_not_drop_the_last_commit, 0, 2);
-    tcase_add_loop_test(tcase, a_damaged_key_never_changes_a_count, 0, 3);
-    tcase_add_loop_test(tcase, a_count_that_leaps_over_pages_is_exact, 0, 50);
-    tcase_add_test(tcase, a_hole_in_the_log_is_corruption);
-    tcase_add_test(tcase, a_truncated_file_is_corruption);
-    tcase_add_loop_test(tcase, each_changed_byte_of_a_meta_row_is_corruption, 0, 2);
-    tcase_add_loop_test(tcase, a_meta_row_that_its_page_has_lost_is_corruption, 0, 2);
-    tcase_add_test(tcase, the_value_of_another_meta_row_is_corruption);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

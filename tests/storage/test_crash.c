@@ -3,6 +3,7 @@
 #include "crash.h"
 #include "harness.h"
 #include "workload.h"
+#include "tests/support/test.h"
 
 #include <holdfast/clock.h>
 #include <holdfast/panic.h>
@@ -47,18 +48,18 @@ static void crash_everywhere(bool power_loss, uint64_t seed)
     ck_assert_uint_gt(step, 100); /* else the steps are not reached */
 }
 
-START_TEST(acknowledged_writes_survive_a_kill_at_any_step)
+TEST_SETTINGS(.before_all = test_keep_files_in_ram, .timeout_s = 600);
+
+TEST(acknowledged_writes_survive_a_kill_at_any_step)
 {
     crash_everywhere(false, 1);
 }
-END_TEST
 
 /* As above, but unflushed pages may be lost. */
-START_TEST(acknowledged_writes_survive_power_loss_at_any_step)
+LOOP_TEST(acknowledged_writes_survive_power_loss_at_any_step, 0, 2)
 {
     crash_everywhere(true, (uint64_t)_i + 2);
 }
-END_TEST
 
 static void sleep_us(uint64_t us)
 {
@@ -76,7 +77,7 @@ static void wait_for_work(const struct crash_shared *shared, unsigned log_from)
     }
 }
 
-START_TEST(acknowledged_writes_survive_repeated_random_kills)
+TEST(acknowledged_writes_survive_repeated_random_kills)
 {
     char dir[64];
     make_temporary(dir);
@@ -103,7 +104,6 @@ START_TEST(acknowledged_writes_survive_repeated_random_kills)
     crash_shared_free(shared);
     remove_tree(dir);
 }
-END_TEST
 
 /* ---- creation */
 
@@ -174,16 +174,15 @@ static bool create_once(unsigned first, unsigned second)
     return survived;
 }
 
-START_TEST(directory_creation_is_atomic)
+TEST(directory_creation_is_atomic)
 {
     unsigned step = 1;
     while (!create_once(step, 0))
         step++;
     ck_assert_uint_gt(step, 40);
 }
-END_TEST
 
-START_TEST(directory_creation_is_atomic_if_the_cleanup_is_killed_too)
+TEST(directory_creation_is_atomic_if_the_cleanup_is_killed_too)
 {
     /* Kill the creation and the following start at random steps. */
     uint64_t random = 7;
@@ -193,12 +192,11 @@ START_TEST(directory_creation_is_atomic_if_the_cleanup_is_killed_too)
         create_once(first, second);
     }
 }
-END_TEST
 
 /* ---- flushes */
 
 /* A completion is delivered only after the disk was flushed for it. */
-START_TEST(each_commit_syncs_data_and_metadata)
+TEST(each_commit_syncs_data_and_metadata)
 {
     char dir[64];
     unsigned flushes[2];
@@ -218,7 +216,6 @@ START_TEST(each_commit_syncs_data_and_metadata)
     crash_shared_free(shared);
     remove_tree(dir);
 }
-END_TEST
 
 /* ---- a failing disk */
 
@@ -240,25 +237,23 @@ static int run_on_failing_disk(struct workload work, unsigned durable_max)
 }
 
 /* After a failed flush the next one could succeed, although data was lost. */
-START_TEST(a_failed_fsync_is_fatal)
+TEST(a_failed_fsync_is_fatal)
 {
     struct workload log = { .seed = 4, .log_to = 3, .fail_flush = EIO };
     ck_assert_int_eq(run_on_failing_disk(log, 0), EXIT_STATUS_IO);
     struct workload state = { .seed = 4, .state_to = 1, .fail_flush = EIO };
     ck_assert_int_eq(run_on_failing_disk(state, 0), EXIT_STATUS_IO);
 }
-END_TEST
 
-START_TEST(a_full_disk_during_a_commit_is_fatal)
+TEST(a_full_disk_during_a_commit_is_fatal)
 {
     struct workload work = { .seed = 5, .log_to = 3, .fail_write = ENOSPC };
     ck_assert_int_eq(run_on_failing_disk(work, 0), EXIT_STATUS_IO);
 }
-END_TEST
 
 /* Nothing is acknowledged while the disk is full, everything is written afterwards, and a kill in
  * between loses no acknowledged write. */
-START_TEST(writes_wait_if_a_full_disk_is_detected_before_the_commit)
+TEST(writes_wait_if_a_full_disk_is_detected_before_the_commit)
 {
     for (unsigned die_at = 0; die_at < 60; die_at += 4) {
         char dir[64];
@@ -280,31 +275,4 @@ START_TEST(writes_wait_if_a_full_disk_is_detected_before_the_commit)
         crash_shared_free(shared);
         remove_tree(dir);
     }
-}
-END_TEST
-
-int main(void)
-{
-    /* What survives a kill, or our power loss, does not depend on what is below the files, and
-     * thousands of flushes of a real disk take minutes when it is busy. */
-    if (access("/dev/shm", W_OK) == 0)
-        setenv("TMPDIR", "/dev/shm", 0);
-    Suite *suite = suite_create("storage crashes");
-    TCase *tcase = tcase_create("killed");
-    tcase_set_timeout(tcase, 600);
-    tcase_add_test(tcase, each_commit_syncs_data_and_metadata);
-    tcase_add_test(tcase, a_failed_fsync_is_fatal);
-    tcase_add_test(tcase, a_full_disk_during_a_commit_is_fatal);
-    tcase_add_test(tcase, writes_wait_if_a_full_disk_is_detected_before_the_commit);
-    tcase_add_test(tcase, directory_creation_is_atomic);
-    tcase_add_test(tcase, directory_creation_is_atomic_if_the_cleanup_is_killed_too);
-    tcase_add_test(tcase, acknowledged_writes_survive_a_kill_at_any_step);
-    tcase_add_loop_test(tcase, acknowledged_writes_survive_power_loss_at_any_step, 0, 2);
-    tcase_add_test(tcase, acknowledged_writes_survive_repeated_random_kills);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

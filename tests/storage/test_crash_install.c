@@ -3,6 +3,7 @@
  * matching log and everything that was acknowledged.  The same for a defragmentation. */
 #include "crash.h"
 #include "harness.h"
+#include "tests/support/test.h"
 
 #include <holdfast/checksum.h>
 
@@ -307,7 +308,9 @@ static void make_snapshot(void)
     harness_fini(&h);
 }
 
-START_TEST(a_killed_snapshot_install_leaves_the_old_or_the_new_state)
+TEST_SETTINGS(.before_all = test_keep_files_in_ram, .timeout_s = 600);
+
+LOOP_TEST(a_killed_snapshot_install_leaves_the_old_or_the_new_state, 0, 2)
 {
     unsigned step = 1;
     sets_aside = _i == 1;
@@ -318,7 +321,6 @@ START_TEST(a_killed_snapshot_install_leaves_the_old_or_the_new_state)
     print_crash_sites(step);
     blob_unref(bytes);
 }
-END_TEST
 
 /* ---- defragmentation */
 
@@ -378,7 +380,7 @@ static void verify_defrag(const char *dir, unsigned phase)
     close(h.wake_fd);
 }
 
-START_TEST(a_killed_defragmentation_loses_nothing_and_leaves_no_copy)
+TEST(a_killed_defragmentation_loses_nothing_and_leaves_no_copy)
 {
     unsigned step = 0;
     for (bool survived = false; !survived;) {
@@ -399,7 +401,6 @@ START_TEST(a_killed_defragmentation_loses_nothing_and_leaves_no_copy)
     ck_assert_uint_gt(step, 100); /* else the steps are not reached */
     print_crash_sites(step);
 }
-END_TEST
 
 /* ---- a disk that is full */
 
@@ -467,7 +468,7 @@ static void run_full(void *arg)
     harness_close(&h);
 }
 
-START_TEST(a_full_disk_fails_snapshot_jobs_without_ending_the_process)
+TEST(a_full_disk_fails_snapshot_jobs_without_ending_the_process)
 {
     char dir[64];
     make_snapshot();
@@ -477,23 +478,4 @@ START_TEST(a_full_disk_fails_snapshot_jobs_without_ending_the_process)
     crash_shared_free(shared);
     remove_tree(dir);
     blob_unref(bytes);
-}
-END_TEST
-
-int main(void)
-{
-    if (access("/dev/shm", W_OK) == 0)
-        setenv("TMPDIR", "/dev/shm", 0);
-    Suite *suite = suite_create("crashes around snapshots");
-    TCase *tcase = tcase_create("killed");
-    tcase_set_timeout(tcase, 600);
-    tcase_add_test(tcase, a_full_disk_fails_snapshot_jobs_without_ending_the_process);
-    tcase_add_loop_test(tcase, a_killed_snapshot_install_leaves_the_old_or_the_new_state, 0, 2);
-    tcase_add_test(tcase, a_killed_defragmentation_loses_nothing_and_leaves_no_copy);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -3,6 +3,7 @@
  * finish the job. */
 #include "crash.h"
 #include "harness.h"
+#include "tests/support/test.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -101,7 +102,9 @@ static bool has_restored(const char *name)
     return access(path, F_OK) == 0;
 }
 
-START_TEST(a_killed_restore_leaves_a_complete_node_or_nothing)
+TEST_SETTINGS(.before_all = test_keep_files_in_ram, .timeout_s = 600);
+
+LOOP_TEST(a_killed_restore_leaves_a_complete_node_or_nothing, 0, 2)
 {
     unsigned step = 1, whole = 0;
     set_up();
@@ -121,7 +124,6 @@ START_TEST(a_killed_restore_leaves_a_complete_node_or_nothing)
     ck_assert_uint_gt(whole, 1);
     tear_down();
 }
-END_TEST
 
 /* ---- recover */
 
@@ -146,7 +148,7 @@ static void open_node(void)
     harness_open(&node);
 }
 
-START_TEST(a_killed_recovery_leaves_the_old_or_the_new_cluster)
+LOOP_TEST(a_killed_recovery_leaves_the_old_or_the_new_cluster, 0, 6)
 {
     const char *emptied = damages[_i / 2].emptied;
     raft_index applied = damages[_i / 2].applied, last = damages[_i / 2].last;
@@ -179,22 +181,4 @@ START_TEST(a_killed_recovery_leaves_the_old_or_the_new_cluster)
     }
     ck_assert_uint_gt(step, 8);
     ck_assert_uint_ge(done, 1);
-}
-END_TEST
-
-int main(void)
-{
-    if (access("/dev/shm", W_OK) == 0)
-        setenv("TMPDIR", "/dev/shm", 0);
-    Suite *suite = suite_create("crashes of commands");
-    TCase *tcase = tcase_create("killed");
-    tcase_set_timeout(tcase, 600);
-    tcase_add_loop_test(tcase, a_killed_restore_leaves_a_complete_node_or_nothing, 0, 2);
-    tcase_add_loop_test(tcase, a_killed_recovery_leaves_the_old_or_the_new_cluster, 0, 6);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

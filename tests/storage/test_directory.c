@@ -3,6 +3,7 @@
 #include "harness.h"
 
 #include "src/storage/value_checksum.h"
+#include "tests/support/test.h"
 
 #include <lmdb.h>
 
@@ -98,9 +99,11 @@ static unsigned count_names(void)
     return n - 2;
 }
 
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 60);
+
 /* ---- creation */
 
-START_TEST(a_directory_is_created_with_its_parents)
+TEST(a_directory_is_created_with_its_parents)
 {
     snprintf(path, sizeof path, "%s/a//b/c/", base);
     ck_assert(must_open());
@@ -108,18 +111,16 @@ START_TEST(a_directory_is_created_with_its_parents)
     ck_assert(!exists("creating"));
     ck_assert(!must_open());
 }
-END_TEST
 
-START_TEST(an_empty_directory_is_used)
+TEST(an_empty_directory_is_used)
 {
     ck_assert_int_eq(mkdir(path, 0755), 0);
     make_folder("lost+found"); /* it may be the root of a disk */
     ck_assert(must_open());
     ck_assert(!must_open());
 }
-END_TEST
 
-START_TEST(the_data_directory_id_is_generated_once)
+TEST(the_data_directory_id_is_generated_once)
 {
     unsigned char first[INCARNATION_SIZE], none[INCARNATION_SIZE] = { 0 };
     must_open();
@@ -132,11 +133,10 @@ START_TEST(the_data_directory_id_is_generated_once)
     must_open();
     ck_assert_mem_ne(identity.incarnation, first, INCARNATION_SIZE);
 }
-END_TEST
 
 /* ---- refusing */
 
-START_TEST(a_file_in_the_path_is_reported)
+TEST(a_file_in_the_path_is_reported)
 {
     ck_assert_int_eq(mkdir(path, 0755), 0);
     make_file("file", "x");
@@ -145,17 +145,15 @@ START_TEST(a_file_in_the_path_is_reported)
     snprintf(path + strlen(path), sizeof path - strlen(path), "/deeper");
     expect_refused(ERR_FOREIGN, "is a file");
 }
-END_TEST
 
-START_TEST(a_directory_with_unrelated_files_is_used)
+TEST(a_directory_with_unrelated_files_is_used)
 {
     ck_assert_int_eq(mkdir(path, 0755), 0);
     make_file("thesis.tex", "years of work");
     ck_assert(must_open() && exists("thesis.tex"));
 }
-END_TEST
 
-START_TEST(an_unrelated_log_folder_is_refused)
+TEST(an_unrelated_log_folder_is_refused)
 {
     ck_assert_int_eq(mkdir(path, 0755), 0);
     make_folder("log"); /* as /var has one */
@@ -165,9 +163,8 @@ START_TEST(an_unrelated_log_folder_is_refused)
     expect_refused(ERR_FOREIGN, "\"log\"");
     ck_assert_uint_eq(count_names(), 2);
 }
-END_TEST
 
-START_TEST(an_unrelated_folder_with_the_staging_name_is_refused)
+TEST(an_unrelated_folder_with_the_staging_name_is_refused)
 {
     ck_assert_int_eq(mkdir(path, 0755), 0);
     make_folder("creating");
@@ -177,9 +174,8 @@ START_TEST(an_unrelated_folder_with_the_staging_name_is_refused)
     expect_refused(ERR_FOREIGN, "creating");
     ck_assert(exists("creating/poem"));
 }
-END_TEST
 
-START_TEST(another_programs_lmdb_is_refused)
+TEST(another_programs_lmdb_is_refused)
 {
     char full[256];
     MDB_env *env;
@@ -192,7 +188,6 @@ START_TEST(another_programs_lmdb_is_refused)
     mdb_env_close(env);
     expect_refused(ERR_FOREIGN, "not Holdfast's");
 }
-END_TEST
 
 /* Runs `fn` as a user who owns nothing; root may write anywhere. */
 static void as_nobody(void (*fn)(void))
@@ -230,7 +225,7 @@ static void expect_other_owner(void)
     expect_within(ERR_FOREIGN, "belongs to the user root", "chown -R nobody ");
 }
 
-START_TEST(missing_permissions_are_reported)
+TEST(missing_permissions_are_reported)
 {
     ck_assert_int_eq(chmod(base, 0555), 0);
     as_nobody(expect_permission_denied); /* cannot be made */
@@ -246,7 +241,6 @@ START_TEST(missing_permissions_are_reported)
     as_nobody(expect_permission_denied);
     ck_assert_int_eq(chmod(path, 0755), 0);
 }
-END_TEST
 
 static unsigned mode_of(const char *file)
 {
@@ -255,7 +249,7 @@ static unsigned mode_of(const char *file)
     return found.st_mode & 0777;
 }
 
-START_TEST(files_are_private_regardless_of_the_umask)
+TEST(files_are_private_regardless_of_the_umask)
 {
     char command[256];
     umask(0);
@@ -263,9 +257,8 @@ START_TEST(files_are_private_regardless_of_the_umask)
     snprintf(command, sizeof command, "! find '%s' -perm /077 | grep . >&2", path);
     ck_assert_int_eq(system(command), 0);
 }
-END_TEST
 
-START_TEST(other_users_lose_access_to_the_directory)
+TEST(other_users_lose_access_to_the_directory)
 {
     must_open();
     ck_assert_uint_eq(mode_of(path), 0700);
@@ -288,9 +281,8 @@ START_TEST(other_users_lose_access_to_the_directory)
     ck_assert_int_eq(system(command), 0);
     must_open();
 }
-END_TEST
 
-START_TEST(a_path_that_is_too_long_or_empty_is_refused)
+TEST(a_path_that_is_too_long_or_empty_is_refused)
 {
     struct data_directory *dir;
     char *longest = malloc(5000);
@@ -300,59 +292,52 @@ START_TEST(a_path_that_is_too_long_or_empty_is_refused)
     ck_assert_int_eq(data_directory_open("", &identity, CHECK_NONE, &dir, message), ERR_IO);
     free(longest);
 }
-END_TEST
 
 /* ---- identity */
 
-START_TEST(another_node_name_is_refused)
+TEST(another_node_name_is_refused)
 {
     must_open();
     snprintf(identity.name, sizeof identity.name, "node2");
     expect_refused(ERR_FOREIGN, "the node named node1, not to node2");
     expect_message(path);
 }
-END_TEST
 
-START_TEST(another_raft_address_is_refused)
+TEST(another_raft_address_is_refused)
 {
     must_open();
     snprintf(identity.raft_addr, sizeof identity.raft_addr, "127.0.0.1:9009");
     expect_refused(ERR_FOREIGN, "127.0.0.1:9001, not to 127.0.0.1:9009");
 }
-END_TEST
 
-START_TEST(another_member_list_is_refused)
+TEST(another_member_list_is_refused)
 {
     must_open();
     snprintf(identity.members, sizeof identity.members, "127.0.0.1:9001,127.0.0.1:9002");
     expect_refused(ERR_FOREIGN, "127.0.0.1:9003, not to 127.0.0.1:9001,127.0.0.1:9002");
 }
-END_TEST
 
-START_TEST(the_error_for_a_long_member_list_keeps_its_hint)
+TEST(the_error_for_a_long_member_list_keeps_its_hint)
 {
     memset(identity.members, 'm', META_TEXT_MAX - 1);
     must_open();
     memset(identity.members, 'n', META_TEXT_MAX - 1);
     expect_refused(ERR_FOREIGN, "--peers");
 }
-END_TEST
 
-START_TEST(another_cluster_id_is_refused)
+TEST(another_cluster_id_is_refused)
 {
     must_open();
     identity.cluster++;
     expect_refused(ERR_FOREIGN, "1122334455667788, not to 1122334455667789");
 }
-END_TEST
 
-START_TEST(another_node_id_is_refused)
+TEST(another_node_id_is_refused)
 {
     must_open();
     identity.id++;
     expect_refused(ERR_FOREIGN, "00000000000000a1, not to 00000000000000a2");
 }
-END_TEST
 
 static void put_raw(const char *environment, const char *key, const char *text)
 {
@@ -382,7 +367,7 @@ static void put_format(const char *environment, const char *text)
     put_raw(environment, "format", (const char *)stored);
 }
 
-START_TEST(an_unknown_format_is_refused)
+TEST(an_unknown_format_is_refused)
 {
     must_open();
     put_format("state", "holdfast-state 99");
@@ -390,17 +375,15 @@ START_TEST(an_unknown_format_is_refused)
     put_format("log", "holdfast-log 2");
     expect_refused(ERR_FOREIGN, "\"holdfast-log 2\"");
 }
-END_TEST
 
-START_TEST(an_invalid_data_directory_id_is_corruption)
+TEST(an_invalid_data_directory_id_is_corruption)
 {
     must_open();
     put_raw("log", "incarnation", "xyz");
     expect_refused(ERR_CORRUPT, "incarnation");
 }
-END_TEST
 
-START_TEST(a_state_database_of_another_log_is_refused)
+TEST(a_state_database_of_another_log_is_refused)
 {
     char here[256], other[256];
     must_open();
@@ -413,11 +396,10 @@ START_TEST(a_state_database_of_another_log_is_refused)
     ck_assert_int_eq(rename(other, here), 0);
     expect_refused(ERR_CORRUPT, "a different log");
 }
-END_TEST
 
 /* ---- missing files */
 
-START_TEST(a_missing_folder_is_not_recreated)
+TEST(a_missing_folder_is_not_recreated)
 {
     char full[256];
     must_open();
@@ -432,9 +414,8 @@ START_TEST(a_missing_folder_is_not_recreated)
     expect_refused(ERR_CORRUPT, "lost its folder log");
     ck_assert(exists("state/data.mdb"));
 }
-END_TEST
 
-START_TEST(a_missing_or_corrupt_file_is_not_recreated)
+TEST(a_missing_or_corrupt_file_is_not_recreated)
 {
     char full[256];
     must_open();
@@ -450,18 +431,16 @@ START_TEST(a_missing_or_corrupt_file_is_not_recreated)
     free(noise);
     expect_refused(ERR_CORRUPT, "not an LMDB file");
 }
-END_TEST
 
-START_TEST(additional_files_are_ignored)
+TEST(additional_files_are_ignored)
 {
     must_open();
     make_file("NOTES", "mine");
     ck_assert(!must_open());
     ck_assert(exists("NOTES"));
 }
-END_TEST
 
-START_TEST(a_directory_without_its_lock_file_opens)
+TEST(a_directory_without_its_lock_file_opens)
 {
     char full[256];
     must_open();
@@ -469,7 +448,6 @@ START_TEST(a_directory_without_its_lock_file_opens)
     unlink(full);
     ck_assert(!must_open());
 }
-END_TEST
 
 /* ---- the lock */
 
@@ -488,7 +466,7 @@ static pid_t hold_in_child(int ready[2])
         pause();
 }
 
-START_TEST(a_locked_directory_reports_the_pid_of_its_holder)
+TEST(a_locked_directory_reports_the_pid_of_its_holder)
 {
     int ready[2];
     char byte, expected[64];
@@ -502,9 +480,8 @@ START_TEST(a_locked_directory_reports_the_pid_of_its_holder)
     ck_assert(!must_open()); /* the lock died with its holder */
     close(ready[0]);
 }
-END_TEST
 
-START_TEST(one_process_cannot_open_a_directory_twice)
+TEST(one_process_cannot_open_a_directory_twice)
 {
     struct data_directory *dir;
     ck_assert_int_eq(data_directory_open(path, &identity, CHECK_NONE, &dir, message), OK);
@@ -512,11 +489,10 @@ START_TEST(one_process_cannot_open_a_directory_twice)
     data_directory_close(dir);
     ck_assert(!must_open());
 }
-END_TEST
 
 /* ---- how it is opened */
 
-START_TEST(no_descriptor_leaks_into_other_programs)
+TEST(no_descriptor_leaks_into_other_programs)
 {
     struct harness h;
     harness_init(&h, KIND_LMDB);
@@ -536,7 +512,6 @@ START_TEST(no_descriptor_leaks_into_other_programs)
     ck_assert_uint_ge(seen, 7); /* LOCK, and lock, data and meta descriptors of two */
     harness_fini(&h);
 }
-END_TEST
 
 static pid_t read_in_child(MDB_env **env, const char *full)
 {
@@ -564,7 +539,7 @@ static int readers_in(const char *full)
     return n;
 }
 
-START_TEST(dead_lmdb_readers_are_cleared_at_the_start)
+TEST(dead_lmdb_readers_are_cleared_at_the_start)
 {
     char full[256];
     MDB_env *env;
@@ -585,9 +560,8 @@ START_TEST(dead_lmdb_readers_are_cleared_at_the_start)
     ck_assert_int_eq(kill(alive, SIGKILL), 0);
     ck_assert_int_eq(waitpid(alive, NULL, 0), alive);
 }
-END_TEST
 
-START_TEST(mdb_dump_shows_term_and_vote_of_a_running_node)
+TEST(mdb_dump_shows_term_and_vote_of_a_running_node)
 {
     struct harness h;
     char command[200], line[1024], text[4096] = "";
@@ -607,49 +581,4 @@ START_TEST(mdb_dump_shows_term_and_vote_of_a_running_node)
     ck_assert_msg(strstr(text, " term\n 7 #") != NULL, "%s", text);
     ck_assert_msg(strstr(text, " vote\n 00000000000000a1 #") != NULL, "%s", text);
     harness_fini(&h);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("data directory");
-    TCase *tcase = tcase_create("directory");
-    tcase_add_checked_fixture(tcase, setup, teardown);
-    tcase_set_timeout(tcase, 60);
-    tcase_add_test(tcase, a_directory_is_created_with_its_parents);
-    tcase_add_test(tcase, an_empty_directory_is_used);
-    tcase_add_test(tcase, the_data_directory_id_is_generated_once);
-    tcase_add_test(tcase, a_file_in_the_path_is_reported);
-    tcase_add_test(tcase, a_directory_with_unrelated_files_is_used);
-    tcase_add_test(tcase, an_unrelated_log_folder_is_refused);
-    tcase_add_test(tcase, an_unrelated_folder_with_the_staging_name_is_refused);
-    tcase_add_test(tcase, another_programs_lmdb_is_refused);
-    tcase_add_test(tcase, missing_permissions_are_reported);
-    tcase_add_test(tcase, other_users_lose_access_to_the_directory);
-    tcase_add_test(tcase, files_are_private_regardless_of_the_umask);
-    tcase_add_test(tcase, a_path_that_is_too_long_or_empty_is_refused);
-    tcase_add_test(tcase, another_node_name_is_refused);
-    tcase_add_test(tcase, another_raft_address_is_refused);
-    tcase_add_test(tcase, another_member_list_is_refused);
-    tcase_add_test(tcase, the_error_for_a_long_member_list_keeps_its_hint);
-    tcase_add_test(tcase, another_cluster_id_is_refused);
-    tcase_add_test(tcase, another_node_id_is_refused);
-    tcase_add_test(tcase, an_unknown_format_is_refused);
-    tcase_add_test(tcase, an_invalid_data_directory_id_is_corruption);
-    tcase_add_test(tcase, a_state_database_of_another_log_is_refused);
-    tcase_add_test(tcase, a_missing_folder_is_not_recreated);
-    tcase_add_test(tcase, a_missing_or_corrupt_file_is_not_recreated);
-    tcase_add_test(tcase, additional_files_are_ignored);
-    tcase_add_test(tcase, a_directory_without_its_lock_file_opens);
-    tcase_add_test(tcase, a_locked_directory_reports_the_pid_of_its_holder);
-    tcase_add_test(tcase, one_process_cannot_open_a_directory_twice);
-    tcase_add_test(tcase, no_descriptor_leaks_into_other_programs);
-    tcase_add_test(tcase, dead_lmdb_readers_are_cleared_at_the_start);
-    tcase_add_test(tcase, mdb_dump_shows_term_and_vote_of_a_running_node);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -2,6 +2,7 @@
  * slots of dead readers are cleared. */
 #include "harness.h"
 #include "src/storage/files.h"
+#include "tests/support/test.h"
 
 #include <lmdb.h>
 
@@ -104,7 +105,9 @@ static void teardown(void)
     harness_fini(&h);
 }
 
-START_TEST(pinned_pages_are_reported_with_their_reader)
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 60);
+
+TEST(pinned_pages_are_reported_with_their_reader)
 {
     pid_t reader = start_reader("log");
     for (unsigned i = 0; i < 20; i++)
@@ -120,10 +123,9 @@ START_TEST(pinned_pages_are_reported_with_their_reader)
     ck_assert_int_eq(now.pinned_by, 0);
     ck_assert_uint_eq(now.pinned_bytes, 0);
 }
-END_TEST
 
 /* Each dies within a transaction; the log writes many times what its map holds. */
-START_TEST(dead_lmdb_readers_pin_no_pages)
+TEST(dead_lmdb_readers_pin_no_pages)
 {
     for (unsigned i = 0; i < 20; i++) {
         end_reader(start_reader("log"));
@@ -132,10 +134,9 @@ START_TEST(dead_lmdb_readers_pin_no_pages)
         ck_assert(all_written(120000));
     }
 }
-END_TEST
 
 /* No write is lost or acknowledged while the map is full, and all complete afterwards. */
-START_TEST(writes_wait_while_a_reader_pins_all_free_pages)
+TEST(writes_wait_while_a_reader_pins_all_free_pages)
 {
     pid_t reader = start_reader("log");
     for (unsigned i = 0; i < 200; i++)
@@ -145,9 +146,8 @@ START_TEST(writes_wait_while_a_reader_pins_all_free_pages)
     ck_assert(all_written(120000));
     expect_bounds(&h, written - 1, 1, written);
 }
-END_TEST
 
-START_TEST(a_log_that_waits_for_space_can_be_closed)
+TEST(a_log_that_waits_for_space_can_be_closed)
 {
     pid_t reader = start_reader("log");
     for (unsigned i = 0; i < 200; i++)
@@ -157,9 +157,8 @@ START_TEST(a_log_that_waits_for_space_can_be_closed)
     struct storage_options options = { .log_map_bytes = MAP };
     ck_assert_int_eq(log_lmdb_open(h.data_directory, &options, &h.log, h.message), OK);
 }
-END_TEST
 
-START_TEST(the_loops_own_read_pins_no_pages)
+TEST(the_loops_own_read_pins_no_pages)
 {
     struct state_stats stats;
     harness_reopen(&h); /* with a state */
@@ -172,11 +171,10 @@ START_TEST(the_loops_own_read_pins_no_pages)
     h.state->ops->read_end(h.state);
     ck_assert_uint_eq(stats.space.pinned_bytes, 0);
 }
-END_TEST
 
 enum { OPEN_ELSEWHERE, MAPPED_ELSEWHERE, LINKED_ELSEWHERE, UNUSED, NEEDED_NOW, USES };
 
-START_TEST(a_large_removed_file_is_freed_unless_someone_uses_it)
+LOOP_TEST(a_large_removed_file_is_freed_unless_someone_uses_it, 0, USES)
 {
     const off_t size = 200 << 20;
     char path[128], other[128];
@@ -200,25 +198,4 @@ START_TEST(a_large_removed_file_is_freed_unless_someone_uses_it)
         usleep(1000);
     ck_assert_int_eq(fstat(observer, &file), 0);
     ck_assert_int_eq(file.st_size == size, _i != UNUSED);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("free space");
-    TCase *tcase = tcase_create("readers");
-    tcase_add_checked_fixture(tcase, setup, teardown);
-    tcase_set_timeout(tcase, 60);
-    tcase_add_test(tcase, pinned_pages_are_reported_with_their_reader);
-    tcase_add_test(tcase, dead_lmdb_readers_pin_no_pages);
-    tcase_add_test(tcase, writes_wait_while_a_reader_pins_all_free_pages);
-    tcase_add_test(tcase, a_log_that_waits_for_space_can_be_closed);
-    tcase_add_test(tcase, the_loops_own_read_pins_no_pages);
-    tcase_add_loop_test(tcase, a_large_removed_file_is_freed_unless_someone_uses_it, 0, USES);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -4,6 +4,7 @@
  * LMDB keeps in memory for one transaction (131,071), so LMDB spills some before the commit. */
 #include "crash.h"
 #include "harness.h"
+#include "tests/support/test.h"
 
 #include <holdfast/clock.h>
 
@@ -50,7 +51,9 @@ static void verify(void)
     h.state->ops->read_end(h.state);
 }
 
-START_TEST(a_flush_that_spills_pages_is_stored_completely)
+TEST_SETTINGS(.timeout_s = 600);
+
+TEST(a_flush_that_spills_pages_is_stored_completely)
 {
     for (unsigned i = 0; i < 256; i++)
         memset(values[i], (int)i, SIZE);
@@ -85,19 +88,4 @@ START_TEST(a_flush_that_spills_pages_is_stored_completely)
     free(version);
     free(changes);
     free(keys);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("large flush");
-    TCase *tcase = tcase_create("large flush");
-    tcase_set_timeout(tcase, 600);
-    tcase_add_test(tcase, a_flush_that_spills_pages_is_stored_completely);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

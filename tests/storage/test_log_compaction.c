@@ -3,6 +3,7 @@
 #include "harness.h"
 #include "src/storage/lmdb/log_row.h"
 #include "src/storage/value_checksum.h"
+#include "tests/support/test.h"
 
 #include <lmdb.h>
 #include <stdio.h>
@@ -19,7 +20,9 @@ static void init(int kind)
     flush(&h, &applied, 1);
 }
 
-START_TEST(compaction_removes_entries_and_keeps_the_last_compacted_term)
+TEST_SETTINGS(.timeout_s = 300);
+
+LOOP_TEST(compaction_removes_entries_and_keeps_the_last_compacted_term, 0, KINDS)
 {
     init(_i);
     expect_bounds(&h, 0, 0, 0);
@@ -40,9 +43,8 @@ START_TEST(compaction_removes_entries_and_keeps_the_last_compacted_term)
     expect_log(&h, 7, "2*2 3*3");
     harness_fini(&h);
 }
-END_TEST
 
-START_TEST(the_compacted_index_never_decreases)
+LOOP_TEST(the_compacted_index_never_decreases, 0, KINDS)
 {
     init(_i);
     submit(&h, job_entries(1, 1, 10, 1, 50));
@@ -54,10 +56,9 @@ START_TEST(the_compacted_index_never_decreases)
     expect_log(&h, 9, "1*2");
     harness_fini(&h);
 }
-END_TEST
 
 /* Only the base still knows the last term. */
-START_TEST(a_fully_compacted_log_continues_after_the_compacted_index)
+LOOP_TEST(a_fully_compacted_log_continues_after_the_compacted_index, 0, KINDS)
 {
     init(_i);
     submit(&h, job_entries(1, 1, 10, 3, 5000));
@@ -75,10 +76,9 @@ START_TEST(a_fully_compacted_log_continues_after_the_compacted_index)
     expect_bounds(&h, 10, 3, 10);
     harness_fini(&h);
 }
-END_TEST
 
 /* A snapshot from far ahead: the base lies beyond the log's end, or the log conflicts with it. */
-START_TEST(compacting_beyond_the_last_entry_empties_the_log)
+LOOP_TEST(compacting_beyond_the_last_entry_empties_the_log, 0, KINDS)
 {
     init(_i);
     submit(&h, job_entries(1, 1, 10, 1, 50));
@@ -96,9 +96,8 @@ START_TEST(compacting_beyond_the_last_entry_empties_the_log)
     expect_bounds(&h, 1002, 8, 1002);
     harness_fini(&h);
 }
-END_TEST
 
-START_TEST(compaction_entries_vote_and_metadata_are_written_atomically)
+LOOP_TEST(compaction_entries_vote_and_metadata_are_written_atomically, 0, KINDS)
 {
     init(_i);
     submit(&h, job_entries(1, 1, 10, 1, 50));
@@ -114,9 +113,8 @@ START_TEST(compaction_entries_vote_and_metadata_are_written_atomically)
     expect_meta(&h, "vote", "000000000000000b");
     harness_fini(&h);
 }
-END_TEST
 
-START_TEST(space_of_compacted_entries_is_reused)
+LOOP_TEST(space_of_compacted_entries_is_reused, 0, KINDS)
 {
     enum { ENTRIES = 200000, KEPT = 10000, STEP = 1000 };
     init(_i);
@@ -138,7 +136,6 @@ START_TEST(space_of_compacted_entries_is_reused)
     ck_assert_uint_le(peak_late, peak_early + peak_early / 10);
     harness_fini(&h);
 }
-END_TEST
 
 static uint64_t file_size(const char *path)
 {
@@ -148,7 +145,7 @@ static uint64_t file_size(const char *path)
 }
 
 /* The file's own size, which `used_bytes` does not show. */
-START_TEST(a_compacted_log_file_stops_growing)
+TEST(a_compacted_log_file_stops_growing)
 {
     enum { ROUNDS = 400, STEP = 500, KEPT = 2000 };
     harness_init(&h, KIND_LMDB);
@@ -170,12 +167,11 @@ START_TEST(a_compacted_log_file_stops_growing)
                   (unsigned long long)pages[0], (unsigned long long)pages[1]);
     harness_fini(&h);
 }
-END_TEST
 
 /* ---- a log that does not match its base */
 
 /* Three entries fit into a row. */
-START_TEST(a_row_of_several_entries_can_be_cut_at_both_ends)
+TEST(a_row_of_several_entries_can_be_cut_at_both_ends)
 {
     enum { N = 7, SIZE = 20000 };
     for (raft_index base = 0; base < N; base++) {
@@ -197,9 +193,8 @@ START_TEST(a_row_of_several_entries_can_be_cut_at_both_ends)
         }
     }
 }
-END_TEST
 
-START_TEST(entries_just_above_a_page_do_not_take_two)
+TEST(entries_just_above_a_page_do_not_take_two)
 {
     enum { N = 600, SIZE = 4096 };
     struct log_stats stats;
@@ -210,7 +205,6 @@ START_TEST(entries_just_above_a_page_do_not_take_two)
     ck_assert_uint_lt(stats.used_bytes, N * SIZE / 10 * 11);
     harness_fini(&h);
 }
-END_TEST
 
 static void edit_log(const char *key, const char *text, raft_index erased)
 {
@@ -236,7 +230,7 @@ static void edit_log(const char *key, const char *text, raft_index erased)
     mdb_env_close(env);
 }
 
-START_TEST(a_log_that_does_not_start_after_the_compacted_index_is_refused)
+TEST(a_log_that_does_not_start_after_the_compacted_index_is_refused)
 {
     static const struct {
         const char *key, *text;
@@ -267,30 +261,4 @@ START_TEST(a_log_that_does_not_start_after_the_compacted_index_is_refused)
         edit_log("base_term", "1", 0);
     }
     harness_fini(&h);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("log base");
-    TCase *tcase = tcase_create("memory (0) and LMDB (1)");
-    tcase_set_timeout(tcase, 300);
-    tcase_add_loop_test(tcase, compaction_removes_entries_and_keeps_the_last_compacted_term, 0,
-                        KINDS);
-    tcase_add_loop_test(tcase, the_compacted_index_never_decreases, 0, KINDS);
-    tcase_add_loop_test(tcase, a_fully_compacted_log_continues_after_the_compacted_index, 0, KINDS);
-    tcase_add_loop_test(tcase, compacting_beyond_the_last_entry_empties_the_log, 0, KINDS);
-    tcase_add_loop_test(tcase, compaction_entries_vote_and_metadata_are_written_atomically, 0,
-                        KINDS);
-    tcase_add_loop_test(tcase, space_of_compacted_entries_is_reused, 0, KINDS);
-    tcase_add_test(tcase, a_compacted_log_file_stops_growing);
-    tcase_add_test(tcase, a_row_of_several_entries_can_be_cut_at_both_ends);
-    tcase_add_test(tcase, entries_just_above_a_page_do_not_take_two);
-    tcase_add_test(tcase, a_log_that_does_not_start_after_the_compacted_index_is_refused);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -2,6 +2,7 @@
  * which has no such limit. */
 #include "harness.h"
 #include "src/storage/lmdb/long_keys.h"
+#include "tests/support/test.h"
 
 #include <holdfast/readonly.h>
 #include <holdfast/verify.h>
@@ -132,7 +133,9 @@ static uint64_t used_bytes(struct harness *h)
     return stats.used_bytes;
 }
 
-START_TEST(random_operations_agree_with_the_memory_store)
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 120);
+
+TEST(random_operations_agree_with_the_memory_store)
 {
     enum { ROUNDS = 20 };
     for (unsigned round = 0; round < ROUNDS; round++) {
@@ -147,9 +150,8 @@ START_TEST(random_operations_agree_with_the_memory_store)
     }
     ck_assert_uint_lt(used_bytes(&lmdb), full / 20);
 }
-END_TEST
 
-START_TEST(many_keys_with_a_long_common_prefix_stay_in_order)
+TEST(many_keys_with_a_long_common_prefix_stay_in_order)
 {
     enum { KEYS = 100000, PER_FLUSH = 10000, PREFIX = 1000, SIZE = PREFIX + 6 };
     static struct state_change changes[PER_FLUSH];
@@ -179,7 +181,6 @@ START_TEST(many_keys_with_a_long_common_prefix_stay_in_order)
     ops->cursor_close(cursor);
     ops->read_end(lmdb.state);
 }
-END_TEST
 
 /* ---- snapshots and verification */
 
@@ -192,7 +193,7 @@ static void fill(void)
         write_batch(round, 0);
 }
 
-START_TEST(a_snapshot_carries_long_keys)
+TEST(a_snapshot_carries_long_keys)
 {
     struct harness other;
     struct snapshot_info info;
@@ -204,7 +205,6 @@ START_TEST(a_snapshot_carries_long_keys)
     compare_with_memory(&other);
     harness_fini(&other);
 }
-END_TEST
 
 static void expect_in_memory(void *arg, enum state_table table, struct slice key,
                              const char *damage)
@@ -231,7 +231,7 @@ static struct readonly *open_readonly(void)
     return readonly;
 }
 
-START_TEST(the_verifier_and_offline_readers_see_whole_keys)
+TEST(the_verifier_and_offline_readers_see_whole_keys)
 {
     struct verifier verifier;
     size_t verified = 0, visited = 0;
@@ -252,7 +252,6 @@ START_TEST(the_verifier_and_offline_readers_see_whole_keys)
     memory.state->ops->read_end(memory.state);
     readonly_close(readonly);
 }
-END_TEST
 
 enum damage { LOST, VALUE_FLIPPED, VALUE_TRUNCATED, KEY_CHANGED, DAMAGES };
 
@@ -292,7 +291,7 @@ static bool ignore_item(void *arg, const struct readonly_item *item)
     return true;
 }
 
-START_TEST(the_verifier_finds_damaged_links_and_leaves)
+LOOP_TEST(the_verifier_finds_damaged_links_and_leaves, 0, 2 * DAMAGES)
 {
     static char key[3 * S];
     struct verifier verifier;
@@ -311,24 +310,4 @@ START_TEST(the_verifier_finds_damaged_links_and_leaves)
     if (damage == LOST || damage == VALUE_TRUNCATED) /* a cursor does not skip the key silently */
         ck_assert_int_eq(err, ERR_CORRUPT);
     readonly_close(readonly);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("long keys");
-    TCase *tcase = tcase_create("LMDB");
-    tcase_set_timeout(tcase, 120);
-    tcase_add_checked_fixture(tcase, setup, teardown);
-    tcase_add_test(tcase, random_operations_agree_with_the_memory_store);
-    tcase_add_test(tcase, many_keys_with_a_long_common_prefix_stay_in_order);
-    tcase_add_test(tcase, a_snapshot_carries_long_keys);
-    tcase_add_test(tcase, the_verifier_and_offline_readers_see_whole_keys);
-    tcase_add_loop_test(tcase, the_verifier_finds_damaged_links_and_leaves, 0, 2 * DAMAGES);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -2,6 +2,7 @@
  * keeps, and what a flipped bit does. */
 #include "harness.h"
 #include "tests/storage/memory_faults.h"
+#include "tests/support/test.h"
 
 #include <stdlib.h>
 
@@ -23,7 +24,7 @@ static void expect_last(raft_index last)
     free(boot.runs);
 }
 
-START_TEST(a_paused_memory_disk_completes_writes_one_by_one)
+TEST(a_paused_memory_disk_completes_writes_one_by_one)
 {
     harness_init(&h, KIND_MEMORY);
     memory_disk_hold(h.disk, true);
@@ -42,9 +43,8 @@ START_TEST(a_paused_memory_disk_completes_writes_one_by_one)
     ck_assert(!memory_disk_write(h.disk, false));
     harness_fini(&h);
 }
-END_TEST
 
-START_TEST(each_completed_write_wakes_the_event_loop)
+TEST(each_completed_write_wakes_the_event_loop)
 {
     struct storage_options options = { .wake = on_wake };
     identity = identity_example();
@@ -60,7 +60,6 @@ START_TEST(each_completed_write_wakes_the_event_loop)
     log->ops->close(log);
     memory_disk_free(disk);
 }
-END_TEST
 
 static void crash_and_reopen(size_t kept_log, size_t kept_state)
 {
@@ -69,7 +68,7 @@ static void crash_and_reopen(size_t kept_log, size_t kept_state)
     harness_open(&h);
 }
 
-START_TEST(a_crash_keeps_completed_writes_and_the_given_number_of_pending_ones)
+TEST(a_crash_keeps_completed_writes_and_the_given_number_of_pending_ones)
 {
     for (size_t kept = 0; kept <= 3; kept++) {
         harness_init(&h, KIND_MEMORY);
@@ -90,9 +89,8 @@ START_TEST(a_crash_keeps_completed_writes_and_the_given_number_of_pending_ones)
         harness_fini(&h);
     }
 }
-END_TEST
 
-START_TEST(a_crash_keeps_whole_flushes)
+TEST(a_crash_keeps_whole_flushes)
 {
     for (size_t kept = 0; kept <= 2; kept++) {
         harness_init(&h, KIND_MEMORY);
@@ -112,9 +110,8 @@ START_TEST(a_crash_keeps_whole_flushes)
         harness_fini(&h);
     }
 }
-END_TEST
 
-START_TEST(a_disk_keeps_its_identity)
+TEST(a_disk_keeps_its_identity)
 {
     struct identity found;
     identity = identity_example();
@@ -131,7 +128,6 @@ START_TEST(a_disk_keeps_its_identity)
     memory_disk_free(a);
     memory_disk_free(b);
 }
-END_TEST
 
 /* ---- snapshots */
 
@@ -165,7 +161,7 @@ static void note_installed(void *arg)
     ++*(unsigned *)arg;
 }
 
-START_TEST(a_crash_during_a_snapshot_install_leaves_one_of_the_two_states)
+TEST(a_crash_during_a_snapshot_install_leaves_one_of_the_two_states)
 {
     for (unsigned step = 0; step < 4; step++) {
         transfer();
@@ -192,9 +188,8 @@ START_TEST(a_crash_during_a_snapshot_install_leaves_one_of_the_two_states)
         fini();
     }
 }
-END_TEST
 
-START_TEST(an_incoming_snapshot_can_be_corrupted_until_it_is_verified)
+TEST(an_incoming_snapshot_can_be_corrupted_until_it_is_verified)
 {
     transfer();
     ck_assert(memory_disk_corrupt_snapshot(h.disk, true, 1001));
@@ -218,9 +213,8 @@ START_TEST(an_incoming_snapshot_can_be_corrupted_until_it_is_verified)
     ck_assert(memory_disk_corrupt_snapshot(source.disk, false, 1));
     fini();
 }
-END_TEST
 
-START_TEST(pending_snapshot_writes_are_lost_in_a_crash)
+TEST(pending_snapshot_writes_are_lost_in_a_crash)
 {
     transfer();
     memory_disk_hold(h.disk, true);
@@ -244,34 +238,11 @@ START_TEST(pending_snapshot_writes_are_lost_in_a_crash)
     ck_assert(copy.streamed);
     fini();
 }
-END_TEST
 
-START_TEST(corrupting_missing_data_fails)
+TEST(corrupting_missing_data_fails)
 {
     harness_init(&h, KIND_MEMORY);
     ck_assert(!memory_disk_corrupt_log(h.disk, 1, 0));
     ck_assert(!memory_disk_corrupt_state(h.disk, TABLE_KEYS, slice_text("k"), 0));
     harness_fini(&h);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("memory disk");
-    TCase *tcase = tcase_create("controls");
-    tcase_add_test(tcase, a_paused_memory_disk_completes_writes_one_by_one);
-    tcase_add_test(tcase, each_completed_write_wakes_the_event_loop);
-    tcase_add_test(tcase, a_crash_keeps_completed_writes_and_the_given_number_of_pending_ones);
-    tcase_add_test(tcase, a_crash_keeps_whole_flushes);
-    tcase_add_test(tcase, a_disk_keeps_its_identity);
-    tcase_add_test(tcase, a_crash_during_a_snapshot_install_leaves_one_of_the_two_states);
-    tcase_add_test(tcase, an_incoming_snapshot_can_be_corrupted_until_it_is_verified);
-    tcase_add_test(tcase, pending_snapshot_writes_are_lost_in_a_crash);
-    tcase_add_test(tcase, corrupting_missing_data_fails);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

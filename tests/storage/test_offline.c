@@ -1,6 +1,7 @@
 /* test_offline.c - restore, recovery and read-only access, on a data directory or a snapshot
  * file. */
 #include "harness.h"
+#include "tests/support/test.h"
 
 #include <holdfast/formats.h>
 #include <holdfast/readonly.h>
@@ -73,7 +74,9 @@ static void expect_message(const char *part)
     ck_assert_msg(strstr(message, part) != NULL, "\"%s\" does not say \"%s\"", message, part);
 }
 
-START_TEST(a_directory_is_restored_from_a_snapshot)
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .before_all = test_keep_files_in_ram, .timeout_s = 60);
+
+TEST(a_directory_is_restored_from_a_snapshot)
 {
     struct snapshot_info info;
     enum err err = restore_file(path, &identity, file, message);
@@ -99,9 +102,8 @@ START_TEST(a_directory_is_restored_from_a_snapshot)
     ck_assert_int_eq(err, ERR_FOREIGN); /* never over a node that is there */
     expect_message("already holds a node");
 }
-END_TEST
 
-START_TEST(a_backup_that_changes_after_its_verification_is_not_restored)
+TEST(a_backup_that_changes_after_its_verification_is_not_restored)
 {
     struct snapshot_file opened;
     struct verifier verifier;
@@ -113,9 +115,8 @@ START_TEST(a_backup_that_changes_after_its_verification_is_not_restored)
     ck_assert_int_eq(data_directory_identity(path, &identity, message), ERR_NOT_FOUND);
     snapshot_file_close(&opened);
 }
-END_TEST
 
-START_TEST(every_changed_byte_and_every_cut_is_refused_with_its_place)
+TEST(every_changed_byte_and_every_cut_is_refused_with_its_place)
 {
     struct snapshot_info info;
     ck_assert_int_eq(verify(&info), OK);
@@ -133,9 +134,8 @@ START_TEST(every_changed_byte_and_every_cut_is_refused_with_its_place)
                 flip(at);
         }
 }
-END_TEST
 
-START_TEST(a_later_version_is_not_called_damaged)
+TEST(a_later_version_is_not_called_damaged)
 {
     unsigned char header[32] = ROW_STREAM_MAGIC;
     header[8] = ROW_STREAM_VERSION_NEWEST + 1;
@@ -145,9 +145,8 @@ START_TEST(a_later_version_is_not_called_damaged)
     ck_assert_int_ne(restore_file(path, &identity, file, message), OK);
     expect_message("use the version of the program that wrote it");
 }
-END_TEST
 
-START_TEST(restoring_a_corrupt_snapshot_creates_nothing)
+TEST(restoring_a_corrupt_snapshot_creates_nothing)
 {
     struct snapshot_info info;
     ck_assert_int_eq(verify(&info), OK);
@@ -165,9 +164,8 @@ START_TEST(restoring_a_corrupt_snapshot_creates_nothing)
     ck_assert_int_eq(verify(&info), ERR_NOT_FOUND);
     ck_assert_int_ne(access(path, F_OK), 0);
 }
-END_TEST
 
-START_TEST(a_flipped_bit_in_a_value_is_detected)
+TEST(a_flipped_bit_in_a_value_is_detected)
 {
     struct snapshot_info info;
     char *all = memory_new(1 << 20);
@@ -180,7 +178,6 @@ START_TEST(a_flipped_bit_in_a_value_is_detected)
     ck_assert_int_eq(verify(&info), ERR_CORRUPT);
     free(all);
 }
-END_TEST
 
 static enum err verify_restored(void)
 {
@@ -195,7 +192,7 @@ static enum err verify_restored(void)
 }
 
 /* No child process and no signal handler protects the caller. */
-START_TEST(a_flipped_bit_in_any_page_header_is_refused_or_harmless)
+TEST(a_flipped_bit_in_any_page_header_is_refused_or_harmless)
 {
     struct snapshot_info info, after;
     unsigned refused = 0;
@@ -219,12 +216,11 @@ START_TEST(a_flipped_bit_in_any_page_header_is_refused_or_harmless)
         }
     ck_assert_uint_gt(refused, 100);
 }
-END_TEST
 
 static const struct recovery_request request = { .name = "node1", .raft_addr = "127.0.0.1:1" };
 
 /* A new log: the entries after the state, then the configuration of one, with the next term. */
-START_TEST(recovery_turns_a_node_into_a_single_node_cluster)
+TEST(recovery_turns_a_node_into_a_single_node_cluster)
 {
     struct recovery before, after;
     harness_close(&a);
@@ -247,16 +243,14 @@ START_TEST(recovery_turns_a_node_into_a_single_node_cluster)
     expect_meta(&a, "vote", vote);
     expect_value(&a, TABLE_KEYS, "c", "three");
 }
-END_TEST
 
-START_TEST(recovery_refuses_a_missing_or_locked_directory)
+TEST(recovery_refuses_a_missing_or_locked_directory)
 {
     struct recovery recovery;
     ck_assert_int_eq(data_directory_recover(path, &request, &recovery, message), ERR_NOT_FOUND);
     expect_message("there is no node");
     ck_assert_int_eq(data_directory_recover(a.dir, &request, &recovery, message), ERR_LOCKED);
 }
-END_TEST
 
 struct seen {
     unsigned n, broken;
@@ -301,7 +295,7 @@ static struct readonly *open_readonly(enum readonly_env which)
 }
 
 /* Closed first: LMDB can open an environment only once per process. */
-START_TEST(a_log_can_be_opened_read_only)
+TEST(a_log_can_be_opened_read_only)
 {
     struct seen meta = { 0 }, some = { 0 }, later = { 0 };
     struct readonly_stats stats;
@@ -328,9 +322,8 @@ START_TEST(a_log_can_be_opened_read_only)
     ck_assert_uint_le(stats.used_bytes, stats.file_bytes);
     readonly_close(log);
 }
-END_TEST
 
-START_TEST(a_state_can_be_opened_read_only)
+TEST(a_state_can_be_opened_read_only)
 {
     struct seen all = { 0 }, from = { 0 }, after = { 0 };
     struct readonly_stats stats;
@@ -348,10 +341,9 @@ START_TEST(a_state_can_be_opened_read_only)
     ck_assert_int_eq(readonly_open(base, READONLY_STATE, &state, message), ERR_NOT_FOUND);
     expect_message("there is no");
 }
-END_TEST
 
 /* Without trying the lock, which could keep a node from starting. */
-START_TEST(a_directory_scan_finds_the_lock_holder)
+TEST(a_directory_scan_finds_the_lock_holder)
 {
     struct directory_scan found;
     ck_assert_int_eq(directory_scan(a.dir, &found, message), OK);
@@ -362,33 +354,4 @@ START_TEST(a_directory_scan_finds_the_lock_holder)
     ck_assert_int_eq(directory_scan(a.dir, &found, message), OK);
     ck_assert(!found.running && !found.creating && !found.old_state && !found.incoming);
     ck_assert_int_eq(directory_scan("/nowhere/at/all", &found, message), ERR_NOT_FOUND);
-}
-END_TEST
-
-int main(void)
-{
-    if (access("/dev/shm", W_OK) == 0)
-        setenv("TMPDIR", "/dev/shm", 0);
-    Suite *suite = suite_create("offline");
-    TCase *tcase = tcase_create("from outside");
-    tcase_set_timeout(tcase, 60);
-    tcase_add_checked_fixture(tcase, setup, teardown);
-    tcase_add_test(tcase, a_directory_is_restored_from_a_snapshot);
-    tcase_add_test(tcase, a_backup_that_changes_after_its_verification_is_not_restored);
-    tcase_add_test(tcase, every_changed_byte_and_every_cut_is_refused_with_its_place);
-    tcase_add_test(tcase, a_later_version_is_not_called_damaged);
-    tcase_add_test(tcase, restoring_a_corrupt_snapshot_creates_nothing);
-    tcase_add_test(tcase, a_flipped_bit_in_a_value_is_detected);
-    tcase_add_test(tcase, a_flipped_bit_in_any_page_header_is_refused_or_harmless);
-    tcase_add_test(tcase, recovery_turns_a_node_into_a_single_node_cluster);
-    tcase_add_test(tcase, recovery_refuses_a_missing_or_locked_directory);
-    tcase_add_test(tcase, a_log_can_be_opened_read_only);
-    tcase_add_test(tcase, a_state_can_be_opened_read_only);
-    tcase_add_test(tcase, a_directory_scan_finds_the_lock_holder);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -2,8 +2,9 @@
  * it accepts crashes LMDB.
  *
  * HOLDFAST_PAGES: the number of mutated files to try (300). */
-#include "src/storage/lmdb_internals/page_check.h"
 #include "harness.h"
+#include "src/storage/lmdb_internals/page_check.h"
+#include "tests/support/test.h"
 
 #include <holdfast/checksum.h>
 
@@ -103,7 +104,9 @@ static void copy_to(char out[160], unsigned flags)
     close(fd);
 }
 
-START_TEST(files_written_by_lmdb_are_accepted)
+TEST_SETTINGS(.before_all = test_keep_files_in_ram, .timeout_s = NO_TIMEOUT);
+
+TEST(files_written_by_lmdb_are_accepted)
 {
     char copy[160];
     open_env();
@@ -121,7 +124,6 @@ START_TEST(files_written_by_lmdb_are_accepted)
     mdb_env_close(env);
     remove_tree(path);
 }
-END_TEST
 
 static uint64_t sum_by_lmdb(void)
 {
@@ -138,7 +140,7 @@ static uint64_t sum_by_lmdb(void)
 
 /* A node's own file differs from a copy: long free lists with unused space, values that shrank in
  * place, and free pages at the end that were never written. */
-START_TEST(a_file_in_use_is_accepted_and_read_as_lmdb_reads_it)
+TEST(a_file_in_use_is_accepted_and_read_as_lmdb_reads_it)
 {
     MDB_txn *reader = NULL;
     open_env();
@@ -163,7 +165,6 @@ START_TEST(a_file_in_use_is_accepted_and_read_as_lmdb_reads_it)
     mdb_env_close(env);
     remove_tree(path);
 }
-END_TEST
 
 /* All that a node does with a state: reads, writes, deletes. */
 static void use(const char *name)
@@ -212,7 +213,7 @@ static void mutate(unsigned char *all, size_t size)
     all[at] = rand() % 2 == 0 ? (unsigned char)rand() : (unsigned char)(all[at] ^ 1 << rand() % 8);
 }
 
-START_TEST(mutated_files_that_are_accepted_do_not_crash_lmdb)
+TEST(mutated_files_that_are_accepted_do_not_crash_lmdb)
 {
     const char *wanted = getenv("HOLDFAST_PAGES");
     unsigned n = wanted != NULL ? (unsigned)atoi(wanted) : 300, good = 0;
@@ -244,23 +245,4 @@ START_TEST(mutated_files_that_are_accepted_do_not_crash_lmdb)
     free(all);
     free(other);
     remove_tree(path);
-}
-END_TEST
-
-int main(void)
-{
-    if (access("/dev/shm", W_OK) == 0)
-        setenv("TMPDIR", "/dev/shm", 0);
-    Suite *suite = suite_create("pages");
-    TCase *tcase = tcase_create("pages");
-    tcase_set_timeout(tcase, 0);
-    tcase_add_test(tcase, files_written_by_lmdb_are_accepted);
-    tcase_add_test(tcase, a_file_in_use_is_accepted_and_read_as_lmdb_reads_it);
-    tcase_add_test(tcase, mutated_files_that_are_accepted_do_not_crash_lmdb);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -4,6 +4,7 @@
 #include "src/storage/lmdb/long_keys.h"
 #include "src/storage/lmdb/state_env.h"
 #include "state_file.h"
+#include "tests/support/test.h"
 
 #include <holdfast/readonly.h>
 #include <holdfast/verify.h>
@@ -60,7 +61,9 @@ static enum err close_and_verify(void)
     return err;
 }
 
-START_TEST(values_of_any_size_replace_each_other)
+TEST_SETTINGS(.tear_down = teardown, .timeout_s = 120);
+
+LOOP_TEST(values_of_any_size_replace_each_other, 0, 4)
 {
     size_t page = _i % 2 ? 16384 : 4096, key_size = _i / 2 ? 500 : 12;
     state_file_init(&h, (uint32_t)page);
@@ -71,9 +74,8 @@ START_TEST(values_of_any_size_replace_each_other)
     }
     ck_assert_int_eq(close_and_verify(), OK); /* no part is left behind */
 }
-END_TEST
 
-START_TEST(deleting_scattered_values_frees_their_share_of_pages)
+LOOP_TEST(deleting_scattered_values_frees_their_share_of_pages, 0, 2)
 {
     static struct state_change deletes[ROWS];
     size_t n = ROWS;
@@ -94,7 +96,6 @@ START_TEST(deleting_scattered_values_frees_their_share_of_pages)
     }
     ck_assert_int_eq(close_and_verify(), OK);
 }
-END_TEST
 
 static bool find_configuration(void *arg, struct slice key, struct slice text)
 {
@@ -103,7 +104,7 @@ static bool find_configuration(void *arg, struct slice key, struct slice text)
     return true;
 }
 
-START_TEST(a_long_row_of_meta_is_shown_whole)
+TEST(a_long_row_of_meta_is_shown_whole)
 {
     static char text[5001];
     struct readonly *readonly;
@@ -119,7 +120,6 @@ START_TEST(a_long_row_of_meta_is_shown_whole)
     ck_assert_uint_eq(size, strlen(text));
     readonly_close(readonly);
 }
-END_TEST
 
 static enum err get_again(void *tables, struct slice key, struct slice row)
 {
@@ -130,7 +130,7 @@ static enum err get_again(void *tables, struct slice key, struct slice row)
     return OK;
 }
 
-START_TEST(a_long_read_holds_few_copies)
+TEST(a_long_read_holds_few_copies)
 {
     harness_init(&h, KIND_LMDB);
     write_rows(20, 1000, 5000, 1);
@@ -141,7 +141,6 @@ START_TEST(a_long_read_holds_few_copies)
     tables.sharers = 0;
     tables_end_read(&tables);
 }
-END_TEST
 
 /* ---- damage, made with LMDB itself so that all pages stay valid */
 
@@ -192,7 +191,7 @@ static void damage_id(struct lmdb_txn *txn, MDB_dbi dbi, enum damage damage)
         lmdb_txn_replace_current(txn, dbi, key, slice_of(other, sizeof other));
 }
 
-START_TEST(reads_and_the_verifier_find_damaged_parts)
+LOOP_TEST(reads_and_the_verifier_find_damaged_parts, 0, 2 * DAMAGES)
 {
     enum damage damage = (enum damage)(_i / 2);
     bool is_long = _i % 2;
@@ -223,24 +222,4 @@ START_TEST(reads_and_the_verifier_find_damaged_parts)
     ops->cursor_close(cursor);
     ops->read_end(h.state);
     ck_assert_int_eq(close_and_verify(), ERR_CORRUPT);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("parts");
-    TCase *tcase = tcase_create("LMDB");
-    tcase_set_timeout(tcase, 120);
-    tcase_add_checked_fixture(tcase, NULL, teardown);
-    tcase_add_loop_test(tcase, values_of_any_size_replace_each_other, 0, 4);
-    tcase_add_loop_test(tcase, deleting_scattered_values_frees_their_share_of_pages, 0, 2);
-    tcase_add_test(tcase, a_long_row_of_meta_is_shown_whole);
-    tcase_add_test(tcase, a_long_read_holds_few_copies);
-    tcase_add_loop_test(tcase, reads_and_the_verifier_find_damaged_parts, 0, 2 * DAMAGES);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -4,6 +4,7 @@
 #include "src/storage/lmdb_internals/page_format.h"
 #include "src/storage/value_checksum.h"
 #include "state_file.h"
+#include "tests/support/test.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -105,7 +106,9 @@ static void append_around(size_t largest_that_fits)
         try_rows((struct rows) { TABLE_REVISIONS, POSITION, largest_that_fits + more, 0 }, 1);
 }
 
-START_TEST(appended_rows_stay_within_their_charge)
+TEST_SETTINGS(.tear_down = teardown, .timeout_s = 300);
+
+LOOP_TEST(appended_rows_stay_within_their_charge, 0, 2)
 {
     open_store(_i);
     for (size_t in_page = 2; in_page < 100; in_page += 1 + in_page / 3)
@@ -123,9 +126,8 @@ START_TEST(appended_rows_stay_within_their_charge)
     for (size_t size = 0; getenv("HOLDFAST_EVERY_SIZE") && size < 2 * page; size += page / 150)
         append_around(size);
 }
-END_TEST
 
-START_TEST(rows_that_are_flushed_singly_stay_within_their_charge)
+TEST(rows_that_are_flushed_singly_stay_within_their_charge)
 {
     open_store(0);
     struct rows rows = { TABLE_REVISIONS, POSITION, 2418, 0 };
@@ -134,12 +136,11 @@ START_TEST(rows_that_are_flushed_singly_stay_within_their_charge)
         limit += change(rows, PUT, i, i + 1, 1);
     expect_at_most(rows, "above the charge", state_file_used_bytes(&h), limit);
 }
-END_TEST
 
 static const size_t key_sizes[] = { 16,   200,  448,  449,  896,  897,
                                     1344, 1640, 1792, 2050, 4096, STATE_KEY_MAX };
 
-START_TEST(inserted_rows_stay_within_their_charge)
+LOOP_TEST(inserted_rows_stay_within_their_charge, 0, 2)
 {
     open_store(_i);
     for (size_t i = 0; i < sizeof key_sizes / sizeof *key_sizes; i++) {
@@ -152,9 +153,8 @@ START_TEST(inserted_rows_stay_within_their_charge)
         try_rows(rows, 4);
     }
 }
-END_TEST
 
-START_TEST(descending_rows_stay_within_their_charge)
+LOOP_TEST(descending_rows_stay_within_their_charge, 0, 3)
 {
     open_store(0);
     struct rows rows = { TABLE_AUTH, KEY_SEGMENT_SIZE, (size_t)_i * 280, 0 };
@@ -163,10 +163,9 @@ START_TEST(descending_rows_stay_within_their_charge)
         limit += change(rows, PUT, i, i + 1, 1);
     expect_at_most(rows, "above the charge", state_file_used_bytes(&h), limit);
 }
-END_TEST
 
 /* While a reader pins all pages, the file grows by every page that a flush takes. */
-START_TEST(a_flush_takes_its_charge_and_a_few_pages_for_each_segment)
+LOOP_TEST(a_flush_takes_its_charge_and_a_few_pages_for_each_segment, 0, 12)
 {
     enum { CHANGED = 20 };
     static const struct rows kinds[] = {
@@ -187,9 +186,8 @@ START_TEST(a_flush_takes_its_charge_and_a_few_pages_for_each_segment)
     }
     state_file_unpin(pin);
 }
-END_TEST
 
-START_TEST(scattered_free_pages_hold_rows_of_any_size)
+LOOP_TEST(scattered_free_pages_hold_rows_of_any_size, 0, 8)
 {
     enum { PAGES = 600 };
     static const struct rows kinds[] = {
@@ -207,25 +205,4 @@ START_TEST(scattered_free_pages_hold_rows_of_any_size)
     ck_assert_uint_ge(free_bytes, PAGES / 2 * page);
     change(rows, PUT, PAGES, PAGES + rows_for(rows, free_bytes / page - SHARED_PAGES) - 1, 1);
     expect_at_most(rows, "the file grew", state_file_bytes(&h), before);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("row charge");
-    TCase *tcase = tcase_create("LMDB");
-    tcase_set_timeout(tcase, 300);
-    tcase_add_checked_fixture(tcase, NULL, teardown);
-    tcase_add_loop_test(tcase, appended_rows_stay_within_their_charge, 0, 2);
-    tcase_add_test(tcase, rows_that_are_flushed_singly_stay_within_their_charge);
-    tcase_add_loop_test(tcase, inserted_rows_stay_within_their_charge, 0, 2);
-    tcase_add_loop_test(tcase, descending_rows_stay_within_their_charge, 0, 3);
-    tcase_add_loop_test(tcase, a_flush_takes_its_charge_and_a_few_pages_for_each_segment, 0, 12);
-    tcase_add_loop_test(tcase, scattered_free_pages_hold_rows_of_any_size, 0, 8);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

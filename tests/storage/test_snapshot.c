@@ -3,6 +3,7 @@
 #include "harness.h"
 #include "src/storage/writer_thread.h"
 #include "src/storage/snapshot/snapshot_private.h"
+#include "tests/support/test.h"
 
 #include <holdfast/verify.h>
 
@@ -81,9 +82,11 @@ static bool exists(const struct harness *h, const char *name)
     return access(path, F_OK) == 0;
 }
 
+TEST_SETTINGS(.before_all = test_keep_files_in_ram, .timeout_s = 120);
+
 /* ---- outgoing */
 
-START_TEST(a_snapshot_describes_its_contents)
+LOOP_TEST(a_snapshot_describes_its_contents, 0, KINDS)
 {
     setup(_i);
     fill(&a, 26, 100, 50);
@@ -110,9 +113,8 @@ START_TEST(a_snapshot_describes_its_contents)
     ck_assert(checksum_stream_end(sum) == copy.info.checksum);
     teardown();
 }
-END_TEST
 
-START_TEST(a_snapshot_is_unaffected_by_later_writes)
+LOOP_TEST(a_snapshot_is_unaffected_by_later_writes, 0, KINDS)
 {
     setup(_i);
     struct snapshot_info info;
@@ -134,9 +136,8 @@ START_TEST(a_snapshot_is_unaffected_by_later_writes)
     blob_unref(read.bytes);
     teardown();
 }
-END_TEST
 
-START_TEST(the_number_of_outgoing_snapshots_is_bounded)
+LOOP_TEST(the_number_of_outgoing_snapshots_is_bounded, 0, KINDS)
 {
     setup(_i);
     fill(&a, 1, 10, 50);
@@ -159,11 +160,10 @@ START_TEST(the_number_of_outgoing_snapshots_is_bounded)
     take_snapshot(&a);
     teardown();
 }
-END_TEST
 
 /* ---- incoming */
 
-START_TEST(an_installed_snapshot_replaces_the_state)
+LOOP_TEST(an_installed_snapshot_replaces_the_state, 0, KINDS)
 {
     setup(_i);
     struct snapshot_info info;
@@ -193,9 +193,8 @@ START_TEST(an_installed_snapshot_replaces_the_state)
     expect_log(&b, 27, "4*2");
     teardown();
 }
-END_TEST
 
-START_TEST(repeated_snapshot_installs_leave_outgoing_snapshots_intact)
+LOOP_TEST(repeated_snapshot_installs_leave_outgoing_snapshots_intact, 0, KINDS)
 {
     setup(_i);
     for (unsigned i = 1; i <= 10; i++) {
@@ -219,7 +218,6 @@ START_TEST(repeated_snapshot_installs_leave_outgoing_snapshots_intact)
                   !exists(&b, "state/info"));
     teardown();
 }
-END_TEST
 
 static void begin_and_write(const struct snapshot_info *info, struct slice bytes, uint64_t size,
                             size_t part)
@@ -253,7 +251,7 @@ static struct blob *snapshot_bytes(struct snapshot_info *info)
     return all;
 }
 
-START_TEST(an_interrupted_transfer_resumes)
+LOOP_TEST(an_interrupted_transfer_resumes, 0, KINDS)
 {
     setup(_i);
     fill(&a, 26, 300, 700);
@@ -282,9 +280,8 @@ START_TEST(an_interrupted_transfer_resumes)
     blob_unref(all);
     teardown();
 }
-END_TEST
 
-START_TEST(snapshot_chunks_must_be_contiguous)
+LOOP_TEST(snapshot_chunks_must_be_contiguous, 0, KINDS)
 {
     setup(_i);
     struct snapshot_job write = { .type = SNAPSHOT_WRITE, .bytes = blob_new(10) };
@@ -307,7 +304,6 @@ START_TEST(snapshot_chunks_must_be_contiguous)
     ck_assert_int_eq(snapshot_verify(&b), ERR_NOT_FOUND);
     teardown();
 }
-END_TEST
 
 /* Brings `all` as announced by `info`, and expects the store to refuse it and to drop it. */
 static void expect_refused(const struct snapshot_info *info, struct blob *all, enum err expected)
@@ -322,7 +318,7 @@ static void expect_refused(const struct snapshot_info *info, struct blob *all, e
     ck_assert_uint_eq(begin.offset, 0);
 }
 
-START_TEST(corrupt_bytes_are_refused)
+LOOP_TEST(corrupt_bytes_are_refused, 0, KINDS)
 {
     setup(_i);
     fill(&a, 26, 40, 700);
@@ -358,10 +354,9 @@ START_TEST(corrupt_bytes_are_refused)
     blob_unref(all);
     teardown();
 }
-END_TEST
 
 /* A flipped bit that the sender's disk had already, under the sender's checksum. */
-START_TEST(a_value_corrupted_on_the_sender_is_refused)
+LOOP_TEST(a_value_corrupted_on_the_sender_is_refused, 0, KINDS)
 {
     setup(_i);
     fill(&a, 26, 40, 700);
@@ -377,9 +372,8 @@ START_TEST(a_value_corrupted_on_the_sender_is_refused)
     blob_unref(all);
     teardown();
 }
-END_TEST
 
-START_TEST(a_snapshot_is_read_at_any_offset_before_and_after_it_is_spooled)
+TEST(a_snapshot_is_read_at_any_offset_before_and_after_it_is_spooled)
 {
     struct snapshot_info info;
     struct state_stats stats;
@@ -406,7 +400,6 @@ START_TEST(a_snapshot_is_read_at_any_offset_before_and_after_it_is_spooled)
     blob_unref(all);
     teardown();
 }
-END_TEST
 
 /* A hash of what a seek and three steps find.  Each bit of `directions` is one of these moves. */
 static uint64_t walk_from(struct state_store *store, const char *start, unsigned directions)
@@ -425,7 +418,7 @@ static uint64_t walk_from(struct state_store *store, const char *start, unsigned
     return hash;
 }
 
-START_TEST(a_stream_is_searched_in_place_like_a_store)
+TEST(a_stream_is_searched_in_place_like_a_store)
 {
     struct snapshot_info info;
     struct state_store *view = stream_view_new();
@@ -447,9 +440,8 @@ START_TEST(a_stream_is_searched_in_place_like_a_store)
     blob_unref(all);
     teardown();
 }
-END_TEST
 
-START_TEST(a_rewrite_packs_the_pages)
+TEST(a_rewrite_packs_the_pages)
 {
     struct state_stats before, after;
     setup(KIND_LMDB);
@@ -462,7 +454,6 @@ START_TEST(a_rewrite_packs_the_pages)
     ck_assert_uint_lt(after.space.file_bytes, before.used_bytes / 2);
     teardown();
 }
-END_TEST
 
 static enum err load_result;
 
@@ -484,7 +475,7 @@ static bool row_decodes(enum state_table table, struct slice key, struct slice c
     return rows_decode || !slice_equal(key, slice_text("key000007"));
 }
 
-START_TEST(the_state_machine_checks_can_refuse_a_snapshot)
+TEST(the_state_machine_checks_can_refuse_a_snapshot)
 {
     setup(KIND_LMDB);
     fill(&a, 26, 40, 700);
@@ -504,7 +495,6 @@ START_TEST(the_state_machine_checks_can_refuse_a_snapshot)
     expect_value(&b, TABLE_META, "applied_index", "26");
     teardown();
 }
-END_TEST
 
 /* The snapshot thread waits at its first row, or else in its trial load, until the store closes. */
 static struct {
@@ -543,7 +533,7 @@ static enum err held_load(struct state_store *store)
     return err;
 }
 
-START_TEST(closing_does_not_wait_for_a_verification_and_keeps_what_has_arrived)
+LOOP_TEST(closing_does_not_wait_for_a_verification_and_keeps_what_has_arrived, 0, 4)
 {
     static const struct state_checks checks = { held_row, held_load };
     bool is_incoming = _i % 2 == 1;
@@ -570,7 +560,6 @@ START_TEST(closing_does_not_wait_for_a_verification_and_keeps_what_has_arrived)
     ck_assert(exists(&b, "snapshot.incoming/data.mdb"));
     teardown();
 }
-END_TEST
 
 static void expect_copy_and_scrub(enum err expected)
 {
@@ -579,7 +568,7 @@ static void expect_copy_and_scrub(enum err expected)
     ck_assert_int_eq(snapshot_do(&a, &copy), expected);
 }
 
-START_TEST(a_count_or_state_digest_that_does_not_match_is_refused)
+LOOP_TEST(a_count_or_state_digest_that_does_not_match_is_refused, 0, KINDS)
 {
     setup(_i);
     fill(&a, 26, 40, 700);
@@ -594,9 +583,8 @@ START_TEST(a_count_or_state_digest_that_does_not_match_is_refused)
     expect_copy_and_scrub(ERR_CORRUPT);
     teardown();
 }
-END_TEST
 
-START_TEST(another_clusters_snapshot_is_refused)
+LOOP_TEST(another_clusters_snapshot_is_refused, 0, KINDS)
 {
     setup(_i);
     struct snapshot_info info;
@@ -613,11 +601,10 @@ START_TEST(another_clusters_snapshot_is_refused)
     expect_value(&b, TABLE_META, "cluster", "1122334455667788");
     teardown();
 }
-END_TEST
 
 /* Deleted rows stay in the gaps of their pages.  And LMDB gives the pages that a transaction has
  * emptied to its next large values, without clearing what lies behind those. */
-START_TEST(a_snapshot_has_no_trace_of_deleted_rows)
+TEST(a_snapshot_has_no_trace_of_deleted_rows)
 {
     enum { ROWS = 1000, LARGE = 50 };
     static const char secret[] = "a secret that is long enough to fill some pages", large[2100];
@@ -647,39 +634,4 @@ START_TEST(a_snapshot_has_no_trace_of_deleted_rows)
     ck_assert_ptr_null(memmem(read.bytes->data, read.bytes->size, "secret", 6));
     blob_unref(read.bytes);
     teardown();
-}
-END_TEST
-
-int main(void)
-{
-    if (access("/dev/shm", W_OK) == 0)
-        setenv("TMPDIR", "/dev/shm", 0);
-    Suite *suite = suite_create("snapshots");
-    TCase *tcase = tcase_create("memory (0) and LMDB (1)");
-    tcase_set_timeout(tcase, 120);
-    tcase_add_loop_test(tcase, a_snapshot_describes_its_contents, 0, KINDS);
-    tcase_add_loop_test(tcase, a_snapshot_is_unaffected_by_later_writes, 0, KINDS);
-    tcase_add_loop_test(tcase, the_number_of_outgoing_snapshots_is_bounded, 0, KINDS);
-    tcase_add_test(tcase, a_snapshot_is_read_at_any_offset_before_and_after_it_is_spooled);
-    tcase_add_test(tcase, a_stream_is_searched_in_place_like_a_store);
-    tcase_add_test(tcase, a_rewrite_packs_the_pages);
-    tcase_add_loop_test(tcase, an_installed_snapshot_replaces_the_state, 0, KINDS);
-    tcase_add_loop_test(tcase, repeated_snapshot_installs_leave_outgoing_snapshots_intact, 0,
-                        KINDS);
-    tcase_add_loop_test(tcase, an_interrupted_transfer_resumes, 0, KINDS);
-    tcase_add_loop_test(tcase, snapshot_chunks_must_be_contiguous, 0, KINDS);
-    tcase_add_loop_test(tcase, corrupt_bytes_are_refused, 0, KINDS);
-    tcase_add_loop_test(tcase, a_value_corrupted_on_the_sender_is_refused, 0, KINDS);
-    tcase_add_test(tcase, a_snapshot_has_no_trace_of_deleted_rows);
-    tcase_add_test(tcase, the_state_machine_checks_can_refuse_a_snapshot);
-    tcase_add_loop_test(tcase, closing_does_not_wait_for_a_verification_and_keeps_what_has_arrived,
-                        0, 4);
-    tcase_add_loop_test(tcase, a_count_or_state_digest_that_does_not_match_is_refused, 0, KINDS);
-    tcase_add_loop_test(tcase, another_clusters_snapshot_is_refused, 0, KINDS);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -2,6 +2,7 @@
 #include "tests/support/net_tool.h"
 
 #include "tests/tls/certificates.h"
+#include "tests/support/test.h"
 
 #include <holdfast/clock.h>
 #include <holdfast/http.h>
@@ -10,7 +11,6 @@
 #include <holdfast/values.h>
 
 #include <arpa/inet.h>
-#include <check.h>
 #include <event2/buffer.h>
 #include <event2/bufferevent.h>
 #include <event2/event.h>
@@ -191,9 +191,11 @@ static struct tls_files identity(const char *name, const char *ca)
                                .both = true };
 }
 
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 60);
+
 /* ---- certificates */
 
-START_TEST(only_valid_certificates_of_the_ca_are_accepted)
+TEST(only_valid_certificates_of_the_ca_are_accepted)
 {
     certificate_make(dir, "late", "ca", NULL, -1);
     certificate_make(dir, "other", "other", NULL, 100);
@@ -211,10 +213,9 @@ START_TEST(only_valid_certificates_of_the_ca_are_accepted)
     check_response(&thief, "");
     ck_assert_uint_eq(n_handled, 1);
 }
-END_TEST
 
 /* As while one CA takes the place of another. */
-START_TEST(a_second_ca_needs_no_list_of_revoked_certificates)
+TEST(a_second_ca_needs_no_list_of_revoked_certificates)
 {
     char command[512];
     certificate_make(dir, "other", "other", NULL, 100);
@@ -233,9 +234,8 @@ START_TEST(a_second_ca_needs_no_list_of_revoked_certificates)
     check_response(&bob, "bob");
     check_response(&thief, "");
 }
-END_TEST
 
-START_TEST(clients_refuse_a_server_with_another_name_or_ca)
+TEST(clients_refuse_a_server_with_another_name_or_ca)
 {
     certificate_make(dir, "elsewhere", "ca", "127.0.0.9", 50);
     certificate_make(dir, "other", "other", NULL, 100);
@@ -247,9 +247,8 @@ START_TEST(clients_refuse_a_server_with_another_name_or_ca)
     check_response(&wary, "");
     ck_assert_uint_eq(n_handled, 0);
 }
-END_TEST
 
-START_TEST(a_revoked_certificate_loses_its_open_connections)
+TEST(a_revoked_certificate_loses_its_open_connections)
 {
     certificate_make(dir, "thief", "ca", NULL, 50);
     certificate_make(dir, "nobody", "ca", NULL, 50);
@@ -274,7 +273,6 @@ START_TEST(a_revoked_certificate_loses_its_open_connections)
     client_close(&alice);
     client_close(&thief);
 }
-END_TEST
 
 static void check_revoked_intermediate(bool peers)
 {
@@ -301,19 +299,17 @@ static void check_revoked_intermediate(bool peers)
     check_response(&bob, "bob");
 }
 
-START_TEST(clients_signed_by_a_revoked_intermediate_are_refused)
+TEST(clients_signed_by_a_revoked_intermediate_are_refused)
 {
     check_revoked_intermediate(false);
 }
-END_TEST
 
-START_TEST(peers_signed_by_a_revoked_intermediate_are_refused)
+TEST(peers_signed_by_a_revoked_intermediate_are_refused)
 {
     check_revoked_intermediate(true);
 }
-END_TEST
 
-START_TEST(a_node_does_not_dial_a_peer_signed_by_a_revoked_intermediate)
+TEST(a_node_does_not_dial_a_peer_signed_by_a_revoked_intermediate)
 {
     certificate_make_intermediate(dir, "stolen", "ca");
     certificate_make(dir, "thief", "stolen", "127.0.0.1", 50);
@@ -324,9 +320,8 @@ START_TEST(a_node_does_not_dial_a_peer_signed_by_a_revoked_intermediate)
     alice.crl = path("ca.crl");
     check_response(&alice, "");
 }
-END_TEST
 
-START_TEST(an_intermediate_ca_revokes_by_its_own_crl)
+TEST(an_intermediate_ca_revokes_by_its_own_crl)
 {
     certificate_make_intermediate(dir, "team", "ca");
     certificate_make(dir, "bob", "team", NULL, 50);
@@ -339,9 +334,8 @@ START_TEST(an_intermediate_ca_revokes_by_its_own_crl)
     check_response(&bob, "bob");
     check_response(&thief, "");
 }
-END_TEST
 
-START_TEST(invalid_tls_files_leave_the_old_ones_in_use)
+TEST(invalid_tls_files_leave_the_old_ones_in_use)
 {
     struct tls_files files = identity("node", "ca.crt"), alice = identity("alice", "ca.crt");
     open_server(&files);
@@ -355,9 +349,8 @@ START_TEST(invalid_tls_files_leave_the_old_ones_in_use)
     ck_assert_int_eq((tls_expires(tls) - expires + 1000) / 86400, 40);
     check_response(&alice, "alice");
 }
-END_TEST
 
-START_TEST(unusable_tls_files_are_explained)
+TEST(unusable_tls_files_are_explained)
 {
     struct tls_files files = identity("node", "ca.crt");
     ck_assert_int_eq(chmod(path("node.key"), 0644), 0);
@@ -383,11 +376,10 @@ START_TEST(unusable_tls_files_are_explained)
     write_text("k", KEY_A KEY_B KEY_C);
     ck_assert_ptr_null(tls_new(&(struct tls_files){ .cluster_key = path("k") }, why));
 }
-END_TEST
 
 /* ---- cluster keys */
 
-START_TEST(both_sides_must_share_a_pre_shared_key)
+TEST(both_sides_must_share_a_pre_shared_key)
 {
     write_text("server", KEY_A KEY_B);
     write_text("first", KEY_A);
@@ -401,9 +393,8 @@ START_TEST(both_sides_must_share_a_pre_shared_key)
     check_response(&alice, "");
     ck_assert_uint_eq(n_handled, 2);
 }
-END_TEST
 
-START_TEST(a_client_can_use_its_second_pre_shared_key)
+TEST(a_client_can_use_its_second_pre_shared_key)
 {
     struct client client;
     write_text("server", KEY_B);
@@ -415,10 +406,9 @@ START_TEST(a_client_can_use_its_second_pre_shared_key)
     ck_assert_str_eq(client_request(&client), "nobody");
     client_close(&client);
 }
-END_TEST
 
 /* A server that presents a certificate instead of knowing the key. */
-START_TEST(a_server_without_the_pre_shared_key_is_refused)
+TEST(a_server_without_the_pre_shared_key_is_refused)
 {
     write_text("client", KEY_A);
     struct tls_files files = { .certificate = path("node.crt"), .key = path("node.key") };
@@ -426,9 +416,8 @@ START_TEST(a_server_without_the_pre_shared_key_is_refused)
     check_response(&(struct tls_files){ .cluster_key = path("client") }, "");
     ck_assert_uint_eq(n_handled, 0);
 }
-END_TEST
 
-START_TEST(removing_a_pre_shared_key_closes_its_connections)
+TEST(removing_a_pre_shared_key_closes_its_connections)
 {
     struct client old, new;
     write_text("server", KEY_B KEY_A);
@@ -447,11 +436,10 @@ START_TEST(removing_a_pre_shared_key_closes_its_connections)
     client_close(&old);
     client_close(&new);
 }
-END_TEST
 
 /* ---- clients without TLS */
 
-START_TEST(plain_http_on_a_tls_port_gets_a_readable_error)
+TEST(plain_http_on_a_tls_port_gets_a_readable_error)
 {
     char got[1024];
     bool closed;
@@ -468,10 +456,9 @@ START_TEST(plain_http_on_a_tls_port_gets_a_readable_error)
     ck_assert_uint_eq(n_handled, 0);
     close(fd);
 }
-END_TEST
 
 /* Neither silence nor a drip of bytes keeps a connection for longer than the deadline. */
-START_TEST(a_handshake_has_a_deadline)
+TEST(a_handshake_has_a_deadline)
 {
     static const char hello[] = "\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03";
     struct tls_files files = identity("node", "ca.crt");
@@ -495,12 +482,11 @@ START_TEST(a_handshake_has_a_deadline)
     close(silent);
     close(slow);
 }
-END_TEST
 
 /* ---- the work of one read */
 
 /* OpenSSL alone would take all records that have arrived in one call, however many they are. */
-START_TEST(a_hello_in_tiny_records_is_read_in_steps)
+TEST(a_hello_in_tiny_records_is_read_in_steps)
 {
     enum { RECORDS = 500, RECORD_BYTES = 6, RECORDS_PER_STEP = 16 };
     static const unsigned char long_hello[] = { 1, 0, 0x10, 0 }; /* its type and its length */
@@ -524,10 +510,9 @@ START_TEST(a_hello_in_tiny_records_is_read_in_steps)
     bufferevent_free(bev);
     close(pair[1]);
 }
-END_TEST
 
 /* A key update has 27 bytes, and makes the server derive keys. */
-START_TEST(one_read_takes_one_key_update)
+TEST(one_read_takes_one_key_update)
 {
     enum { UPDATES = 20 };
     static unsigned char buffer[TLS_RECORD_MAX];
@@ -562,10 +547,9 @@ START_TEST(one_read_takes_one_key_update)
     bufferevent_free(bev);
     close(pair[1]);
 }
-END_TEST
 
 /* The server's certificates do not fit into the sockets' buffers, so it must wait to write. */
-START_TEST(a_handshake_continues_when_the_socket_has_room_again)
+TEST(a_handshake_continues_when_the_socket_has_room_again)
 {
     char command[512];
     struct client client;
@@ -578,42 +562,4 @@ START_TEST(a_handshake_continues_when_the_socket_has_room_again)
     client_open(&client, &alice, 0);
     ck_assert_str_eq(client_request(&client), "alice");
     client_close(&client);
-}
-END_TEST
-
-int main(void)
-{
-    const TTest *const tests[] = {
-        only_valid_certificates_of_the_ca_are_accepted,
-        a_second_ca_needs_no_list_of_revoked_certificates,
-        clients_refuse_a_server_with_another_name_or_ca,
-        a_revoked_certificate_loses_its_open_connections,
-        clients_signed_by_a_revoked_intermediate_are_refused,
-        peers_signed_by_a_revoked_intermediate_are_refused,
-        a_node_does_not_dial_a_peer_signed_by_a_revoked_intermediate,
-        an_intermediate_ca_revokes_by_its_own_crl,
-        invalid_tls_files_leave_the_old_ones_in_use,
-        unusable_tls_files_are_explained,
-        both_sides_must_share_a_pre_shared_key,
-        a_client_can_use_its_second_pre_shared_key,
-        a_server_without_the_pre_shared_key_is_refused,
-        removing_a_pre_shared_key_closes_its_connections,
-        plain_http_on_a_tls_port_gets_a_readable_error,
-        a_handshake_has_a_deadline,
-        a_hello_in_tiny_records_is_read_in_steps,
-        one_read_takes_one_key_update,
-        a_handshake_continues_when_the_socket_has_room_again,
-    };
-    Suite *suite = suite_create("tls");
-    TCase *tcase = tcase_create("port");
-    tcase_add_checked_fixture(tcase, setup, teardown);
-    tcase_set_timeout(tcase, 60);
-    for (size_t i = 0; i < sizeof tests / sizeof tests[0]; i++)
-        tcase_add_test(tcase, tests[i]);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -1,7 +1,7 @@
 /* test_doctor_findings.c - the findings that holdfast doctor derives from observations of a cluster. */
 #include "src/tools/doctor/doctor.h"
+#include "tests/support/test.h"
 
-#include <check.h>
 #include <stdlib.h>
 
 static struct report report;
@@ -58,14 +58,15 @@ static void take_down(unsigned i)
     cluster.members[i].health = HEALTH_DOWN;
 }
 
-START_TEST(a_healthy_cluster_has_no_findings)
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown);
+
+TEST(a_healthy_cluster_has_no_findings)
 {
     expect(0, 0, "ok       quorum: 3 of 3 voters are up: 1 may fail\n");
     ck_assert_int_eq(report_end(&report), COMMAND_OK);
 }
-END_TEST
 
-START_TEST(one_node_down_leaves_no_fault_tolerance)
+TEST(one_node_down_leaves_no_fault_tolerance)
 {
     take_down(1);
     expect(1, 1, "problem  n2: does not answer at h:8002, and the leader cannot reach it; start it "
@@ -74,9 +75,8 @@ START_TEST(one_node_down_leaves_no_fault_tolerance)
                                        "stops the cluster"));
     ck_assert_int_eq(report_end(&report), COMMAND_NOT_FOUND);
 }
-END_TEST
 
-START_TEST(a_voter_that_cannot_catch_up_adds_no_fault_tolerance)
+TEST(a_voter_that_cannot_catch_up_adds_no_fault_tolerance)
 {
     cluster.nodes[1].fetching = true;
     cluster.members[1].health = HEALTH_BEHIND;
@@ -87,9 +87,8 @@ START_TEST(a_voter_that_cannot_catch_up_adds_no_fault_tolerance)
            "warning  quorum: 3 of 3 voters are up, but the cluster may stop if n1 or n3 fails, because "
            "n2 is behind;");
 }
-END_TEST
 
-START_TEST(without_a_majority_there_is_no_leader)
+TEST(without_a_majority_there_is_no_leader)
 {
     take_down(0);
     take_down(1);
@@ -99,7 +98,6 @@ START_TEST(without_a_majority_there_is_no_leader)
     ck_assert_ptr_nonnull(strstr(text, "problem  leader: no leader"));
     ck_assert_ptr_nonnull(strstr(text, "none has more data than n3 at http://h:8003"));
 }
-END_TEST
 
 static unsigned count_text(const char *needle)
 {
@@ -120,7 +118,7 @@ static const struct {
     { { .term = 4, .index = 90 }, { .term = 4, .index = 91 }, "state_damaged", "flags of n2 " },
 };
 
-START_TEST(of_two_nodes_that_the_witness_refuses_only_one_is_to_be_recovered)
+LOOP_TEST(of_two_nodes_that_the_witness_refuses_only_one_is_to_be_recovered, 0, sizeof RECOVERIES / sizeof *RECOVERIES)
 {
     take_down(0);
     cluster.from_leader = false;
@@ -135,7 +133,6 @@ START_TEST(of_two_nodes_that_the_witness_refuses_only_one_is_to_be_recovered)
     ck_assert_msg(count_text("holdfast recover with") == 2 && count_text(RECOVERIES[_i].advice) == 2,
                   "expected \"%s\" in both findings of\n%s", RECOVERIES[_i].advice, text);
 }
-END_TEST
 
 /* Which finding a single survivor gets. */
 static const struct {
@@ -150,7 +147,7 @@ static const struct {
 };
 
 /* If n1 has entries or does not answer, the witness may have acknowledged n1's entries. */
-START_TEST(a_witness_with_entries_that_no_restored_node_has_is_left_over)
+LOOP_TEST(a_witness_with_entries_that_no_restored_node_has_is_left_over, 0, 3)
 {
     enum { ALL_ARE_NEW, ONE_HAS_ENTRIES, ONE_IS_DOWN };
     cluster.from_leader = false;
@@ -169,9 +166,8 @@ START_TEST(a_witness_with_entries_that_no_restored_node_has_is_left_over)
     ck_assert_msg(count_text("n3: this witness at h:9003 still has its data directory") == (_i == ALL_ARE_NEW),
                   "%s", text);
 }
-END_TEST
 
-START_TEST(each_kind_of_survivor_is_one_problem)
+LOOP_TEST(each_kind_of_survivor_is_one_problem, 0, sizeof SURVIVORS / sizeof *SURVIVORS)
 {
     cluster.survivors[cluster.n_survivors++] =
         (struct survivor){ .name = "old", .raft_addr = "h:9009", .rival_addr = "h:9001",
@@ -179,37 +175,33 @@ START_TEST(each_kind_of_survivor_is_one_problem)
                            .rival_has_leader = SURVIVORS[_i].rival_has_leader };
     expect(1, 0, SURVIVORS[_i].finding);
 }
-END_TEST
 
-START_TEST(a_node_that_only_the_doctor_command_cannot_reach_is_a_warning)
+TEST(a_node_that_only_the_doctor_command_cannot_reach_is_a_warning)
 {
     cluster.nodes[1].responds = false;
     expect(0, 1, "warning  n2: the leader can reach it, but from here it does not answer at h:8002");
 }
-END_TEST
 
 static void fail_link(unsigned from, struct observed_link link)
 {
     cluster.nodes[from].unreachable[cluster.nodes[from].n_unreachable++] = link;
 }
 
-START_TEST(a_failed_link_between_followers_is_reported_with_its_step)
+TEST(a_failed_link_between_followers_is_reported_with_its_step)
 {
     fail_link(1, (struct observed_link){ "3", "resolve", "cannot resolve the name: no such host", "new:9003", false });
     ck_assert(!doctor_views_agree(&cluster));
     expect(1, 0, "problem  n3: answers here, but n2 cannot reach it at new:9003: cannot resolve the name: no such "
                  "host; check the name on that node's machine: getent hosts new\n");
 }
-END_TEST
 
-START_TEST(a_voter_that_only_the_leader_cannot_reach_is_up)
+TEST(a_voter_that_only_the_leader_cannot_reach_is_up)
 {
     cluster.members[1].health = HEALTH_DOWN;
     expect(1, 1, "warning  quorum: 3 of 3 voters are up, but the leader reaches only 2;");
 }
-END_TEST
 
-START_TEST(a_member_that_calls_back_is_a_warning_only_for_a_mistake)
+TEST(a_member_that_calls_back_is_a_warning_only_for_a_mistake)
 {
     fail_link(1, (struct observed_link){ "3", "connect", "timed out", "h:9003", true });
     ck_assert(doctor_views_agree(&cluster));
@@ -217,17 +209,15 @@ START_TEST(a_member_that_calls_back_is_a_warning_only_for_a_mistake)
     strcpy(cluster.nodes[1].unreachable[0].step, "resolve");
     expect(0, 1, "it calls back; check the name on that node's machine: getent hosts h\n");
 }
-END_TEST
 
-START_TEST(another_program_at_a_raft_address_is_reported)
+TEST(another_program_at_a_raft_address_is_reported)
 {
     fail_link(1, (struct observed_link){ "3", "protocol", "another program answers", "h:9003", false });
     cluster.n_nodes = 2;
     expect(1, 1, "n3: n2 cannot reach it at h:9003: another program answers; check its --raft-addr");
 }
-END_TEST
 
-START_TEST(a_hung_disk_is_one_problem)
+LOOP_TEST(a_hung_disk_is_one_problem, 0, 2)
 {
     cluster.members[1].lag = 1;
     cluster.members[1].health = HEALTH_HUNG;
@@ -237,9 +227,8 @@ START_TEST(a_hung_disk_is_one_problem)
         strcpy(cluster.nodes[1].alarms, "disk_stalled");
     expect(1, 1, _i == 1 ? "n2: alarm disk_stalled" : "n2: is 1 entry behind");
 }
-END_TEST
 
-START_TEST(a_follower_behind_a_thin_link_is_not_stuck)
+TEST(a_follower_behind_a_thin_link_is_not_stuck)
 {
     cluster.members[1].lag = 40;
     cluster.members[1].health = HEALTH_BEHIND;
@@ -247,34 +236,30 @@ START_TEST(a_follower_behind_a_thin_link_is_not_stuck)
     cluster.members[1].stuck = cluster.nodes[1].receiving = true;
     expect(0, 2, "warning  n2: is 40 entries behind, and is receiving them slowly");
 }
-END_TEST
 
-START_TEST(refused_connections_to_a_node_that_is_down_are_no_further_finding)
+TEST(refused_connections_to_a_node_that_is_down_are_no_further_finding)
 {
     take_down(1);
     fail_link(0, (struct observed_link){ "2", "connect", "cannot connect: Connection refused", "h:9002", false });
     ck_assert(doctor_views_agree(&cluster));
     expect(1, 1, "problem  n2: does not answer at h:8002");
 }
-END_TEST
 
-START_TEST(a_node_that_the_leader_cannot_reach_is_a_problem)
+TEST(a_node_that_the_leader_cannot_reach_is_a_problem)
 {
     cluster.members[2].health = HEALTH_DOWN;
     expect(1, 1, "problem  n3: answers here, but the leader cannot reach it at h:9003");
 }
-END_TEST
 
-START_TEST(a_stale_leader_is_a_problem)
+TEST(a_stale_leader_is_a_problem)
 {
     strcpy(cluster.nodes[2].state, "leader");
     cluster.nodes[2].term = 3;
     expect(1, 0, "problem  n3: also claims to be leader, in term 3: it is cut off");
     ck_assert_ptr_nonnull(strstr(text, "ok       leader: n1 leads in term 4"));
 }
-END_TEST
 
-START_TEST(nodes_of_other_clusters_and_non_members_are_reported)
+TEST(nodes_of_other_clusters_and_non_members_are_reported)
 {
     strcpy(cluster.nodes[2].cluster, "other");
     cluster.n_members = 2; /* two voters: even, and no margin */
@@ -282,26 +267,23 @@ START_TEST(nodes_of_other_clusters_and_non_members_are_reported)
     ck_assert_ptr_nonnull(strstr(text, "warning  n3: is no longer a member"));
     ck_assert_ptr_nonnull(strstr(text, "the number of voters, 2, is even"));
 }
-END_TEST
 
-START_TEST(an_unused_endpoint_is_not_a_problem)
+TEST(an_unused_endpoint_is_not_a_problem)
 {
     cluster.nodes[3] = (struct observed_node){ .url = "http://localhost:8003" };
     cluster.n_nodes = 4;
     expect(0, 0, "ok       http://localhost:8003: no node here, and none is expected");
 }
-END_TEST
 
-START_TEST(a_member_that_never_started_is_named_by_its_raft_address)
+TEST(a_member_that_never_started_is_named_by_its_raft_address)
 {
     take_down(2);
     cluster.members[2].http_addr[0] = cluster.members[2].name[0] = '\0';
     expect(1, 1, "problem  h:9003: does not answer");
     ck_assert_ptr_null(strstr(text, "no member should be"));
 }
-END_TEST
 
-START_TEST(views_disagree_until_the_leader_notices_a_dead_member)
+TEST(views_disagree_until_the_leader_notices_a_dead_member)
 {
     ck_assert(doctor_views_agree(&cluster));
     cluster.nodes[1].responds = false; /* killed a moment ago */
@@ -309,9 +291,8 @@ START_TEST(views_disagree_until_the_leader_notices_a_dead_member)
     cluster.members[1].health = HEALTH_DOWN;
     ck_assert(doctor_views_agree(&cluster));
 }
-END_TEST
 
-START_TEST(a_member_restarted_with_an_empty_directory_is_reported)
+TEST(a_member_restarted_with_an_empty_directory_is_reported)
 {
     strcpy(cluster.id, "c");
     strcpy(cluster.nodes[2].cluster, "fresh");
@@ -320,9 +301,8 @@ START_TEST(a_member_restarted_with_an_empty_directory_is_reported)
                  "start it again with its own --data-dir; if its data is lost for good, start it with an empty "
                  "--data-dir and --join=h:9002 --replace=n3 instead of --peers");
 }
-END_TEST
 
-START_TEST(a_node_left_in_the_old_cluster_after_recovery_is_reported)
+TEST(a_node_left_in_the_old_cluster_after_recovery_is_reported)
 {
     strcpy(cluster.id, "c");
     cluster.n_members = 1;
@@ -337,10 +317,9 @@ START_TEST(a_node_left_in_the_old_cluster_after_recovery_is_reported)
            "it, move its data directory away, and start it with its flags, but with --join=h:9001");
     ck_assert_ptr_nonnull(strstr(text, "quorum: there is only one voter"));
 }
-END_TEST
 
 /* Whichever node answered first. */
-START_TEST(of_two_clusters_the_established_or_recovered_one_is_diagnosed)
+TEST(of_two_clusters_the_established_or_recovered_one_is_diagnosed)
 {
     static struct observed_cluster lone;
     strcpy(cluster.id, "c");
@@ -354,7 +333,6 @@ START_TEST(of_two_clusters_the_established_or_recovered_one_is_diagnosed)
     cluster.nodes[0].lineage.founded_ms = lone.nodes[0].lineage.founded_ms = 1;
     ck_assert(!doctor_prefers(&cluster, &lone) && doctor_prefers(&lone, &cluster));
 }
-END_TEST
 
 static void set_bootstrapping(void)
 {
@@ -371,7 +349,7 @@ static void set_bootstrapping(void)
 }
 
 /* The old cluster had itself been recovered, and n1 is the only node that was restored so far. */
-START_TEST(an_unfinished_restore_is_explained_from_both_sides)
+TEST(an_unfinished_restore_is_explained_from_both_sides)
 {
     static struct observed_cluster restored;
     strcpy(cluster.id, "c");
@@ -398,9 +376,8 @@ START_TEST(an_unfinished_restore_is_explained_from_both_sides)
     ck_assert_msg(strstr(text, "n2: the node at h:8002 belongs to another cluster; stop it, move its data directory "
                                "away, and restore the same backup") != NULL, "%s", text);
 }
-END_TEST
 
-START_TEST(bootstrap_needs_all_initial_members)
+TEST(bootstrap_needs_all_initial_members)
 {
     set_bootstrapping();
     take_down(2);
@@ -408,9 +385,8 @@ START_TEST(bootstrap_needs_all_initial_members)
     ck_assert_ptr_nonnull(strstr(text, "problem  n3: does not answer at h:8003; start it\n"));
     ck_assert_ptr_null(strstr(text, "quorum"));
 }
-END_TEST
 
-START_TEST(a_backup_must_be_restored_on_every_node)
+TEST(a_backup_must_be_restored_on_every_node)
 {
     const raft_id ids[] = { 1, 2, 3 };
     static struct observed_cluster other;
@@ -425,17 +401,15 @@ START_TEST(a_backup_must_be_restored_on_every_node)
     expect(3, 0, "problem  n3: the node at h:8003 belongs to another cluster; "
                  "stop it, move its data directory away, and restore the same backup there too");
 }
-END_TEST
 
-START_TEST(a_joint_configuration_needs_a_majority_of_the_new_voters)
+TEST(a_joint_configuration_needs_a_majority_of_the_new_voters)
 {
     strcpy(cluster.members[1].role, "leaving");
     take_down(2);
     expect(2, 1, "problem  quorum: 1 of 2 voters is up, and a majority is 2");
 }
-END_TEST
 
-START_TEST(different_state_digests_and_alarms_are_reported)
+TEST(different_state_digests_and_alarms_are_reported)
 {
     strcpy(cluster.nodes[2].digest, "e");
     strcpy(cluster.nodes[2].alarms, "state_differs,odd,no_space,quota");
@@ -446,17 +420,15 @@ START_TEST(different_state_digests_and_alarms_are_reported)
     ck_assert_ptr_nonnull(strstr(text, "problem  n3: alarm odd: see holdfast-api(7)"));
     ck_assert_ptr_null(strstr(text, "have the same digest"));
 }
-END_TEST
 
-START_TEST(state_digests_after_different_entries_are_not_compared)
+TEST(state_digests_after_different_entries_are_not_compared)
 {
     strcpy(cluster.nodes[2].digest, "e");
     cluster.nodes[2].applied = 89;
     expect(0, 0, "have the same digest");
 }
-END_TEST
 
-START_TEST(a_disk_much_slower_than_the_others_is_reported)
+TEST(a_disk_much_slower_than_the_others_is_reported)
 {
     for (int i = 0; i < 3; i++)
         cluster.nodes[i].log_write_us = 45000;
@@ -467,9 +439,8 @@ START_TEST(a_disk_much_slower_than_the_others_is_reported)
     cluster.nodes[0].log_write_us = cluster.nodes[2].log_write_us = 0; /* nothing to compare with */
     expect(0, 1, "");
 }
-END_TEST
 
-START_TEST(clock_skew_beyond_the_measurement_error_is_reported)
+TEST(clock_skew_beyond_the_measurement_error_is_reported)
 {
     cluster.nodes[1].clock_ms = -400;
     cluster.nodes[2].clock_ms = 1100;
@@ -477,9 +448,8 @@ START_TEST(clock_skew_beyond_the_measurement_error_is_reported)
     cluster.nodes[2].clock_error_ms = 600; /* its answer took 1.2 s */
     expect(0, 1, "clocks");
 }
-END_TEST
 
-START_TEST(lagging_and_stuck_members_are_reported)
+TEST(lagging_and_stuck_members_are_reported)
 {
     cluster.members[1].lag = 20000;
     cluster.members[1].health = HEALTH_BEHIND;
@@ -489,17 +459,15 @@ START_TEST(lagging_and_stuck_members_are_reported)
     expect(1, 3, "problem  n3: is a learner 7 entries behind, and is not catching up");
     ck_assert_ptr_nonnull(strstr(text, "warning  n2: is 20000 entries behind the leader"));
 }
-END_TEST
 
-START_TEST(an_unreachable_learner_is_only_a_warning)
+TEST(an_unreachable_learner_is_only_a_warning)
 {
     take_down(2);
     strcpy(cluster.members[2].role, "learner");
     expect(0, 3, "warning  n3: is a learner that the leader cannot reach; start it, or remove it");
 }
-END_TEST
 
-START_TEST(mixed_versions_and_a_single_voter_are_warnings)
+TEST(mixed_versions_and_a_single_voter_are_warnings)
 {
     strcpy(cluster.nodes[1].version, "0.2.0");
     strcpy(cluster.members[1].role, "learner");
@@ -507,9 +475,8 @@ START_TEST(mixed_versions_and_a_single_voter_are_warnings)
     expect(0, 2, "warning  n2: runs version 0.2.0, n1 runs 0.1.0");
     ck_assert_ptr_nonnull(strstr(text, "warning  quorum: there is only one voter"));
 }
-END_TEST
 
-START_TEST(status_and_info_responses_are_parsed)
+TEST(status_and_info_responses_are_parsed)
 {
     const char status[] = "{\"id\":\"9\",\"name\":\"n9\",\"state\":\"leader\",\"term\":7,\"commit_index\":5,"
                           "\"time_ms\":10500,\"snapshot_fetch\":null,\"alarms\":[\"a\",\"b\"]}";
@@ -529,9 +496,8 @@ START_TEST(status_and_info_responses_are_parsed)
     doctor_read_info(holdfast_text("no json"), &cluster);
     ck_assert_uint_eq(cluster.n_members, 0);
 }
-END_TEST
 
-START_TEST(json_findings_preserve_every_byte)
+TEST(json_findings_preserve_every_byte)
 {
     report.json = true;
     report_finding(&report, FINDING_WARNING, "log", "do \"it\"", "line\nof %d", 7);
@@ -541,9 +507,8 @@ START_TEST(json_findings_preserve_every_byte)
                            "\"todo\":\"do \\\"it\\\"\"}\n"
                            "{\"severity\":\"ok\",\"about\":\"log\",\"finding_b64\":\"/w==\"}\n");
 }
-END_TEST
 
-START_TEST(a_defragmentation_is_suggested_for_64_mib_and_half_of_the_files)
+TEST(a_defragmentation_is_suggested_for_64_mib_and_half_of_the_files)
 {
     static const uint64_t mib[3][2] = { { 70, 63 }, { 128, 64 }, { 1000, 499 } };
     for (unsigned i = 0; i < 3; i++) {
@@ -553,10 +518,9 @@ START_TEST(a_defragmentation_is_suggested_for_64_mib_and_half_of_the_files)
     expect(0, 1, "n2: 64.0 MiB of the 128.0 MiB in its files are unused; unless the data will grow "
                  "again: holdfast defrag\n");
 }
-END_TEST
 
 /* The node that knows of the latest backup counts. */
-START_TEST(a_backup_is_too_old_after_two_days)
+LOOP_TEST(a_backup_is_too_old_after_two_days, 0, 2)
 {
     const uint64_t day_ms = 24 * 3600 * 1000;
     for (unsigned i = 0; i < 3; i++) {
@@ -566,58 +530,4 @@ START_TEST(a_backup_is_too_old_after_two_days)
     expect(0, (unsigned)_i,
            _i == 0 ? "ok       backup: the last one was verified at 1970-01-11T00:00:00.000Z"
                    : "warning  backup: the last one was verified 2 days ago");
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("doctor");
-    TCase *tcase = tcase_create("diagnosis");
-    tcase_add_checked_fixture(tcase, setup, teardown);
-    tcase_add_test(tcase, a_healthy_cluster_has_no_findings);
-    tcase_add_test(tcase, one_node_down_leaves_no_fault_tolerance);
-    tcase_add_test(tcase, a_voter_that_cannot_catch_up_adds_no_fault_tolerance);
-    tcase_add_test(tcase, without_a_majority_there_is_no_leader);
-    tcase_add_loop_test(tcase, of_two_nodes_that_the_witness_refuses_only_one_is_to_be_recovered, 0,
-                        sizeof RECOVERIES / sizeof *RECOVERIES);
-    tcase_add_loop_test(tcase, a_witness_with_entries_that_no_restored_node_has_is_left_over, 0, 3);
-    tcase_add_loop_test(tcase, each_kind_of_survivor_is_one_problem, 0, sizeof SURVIVORS / sizeof *SURVIVORS);
-    tcase_add_test(tcase, a_node_that_only_the_doctor_command_cannot_reach_is_a_warning);
-    tcase_add_test(tcase, a_node_that_the_leader_cannot_reach_is_a_problem);
-    tcase_add_test(tcase, a_failed_link_between_followers_is_reported_with_its_step);
-    tcase_add_test(tcase, a_voter_that_only_the_leader_cannot_reach_is_up);
-    tcase_add_test(tcase, a_member_that_calls_back_is_a_warning_only_for_a_mistake);
-    tcase_add_test(tcase, another_program_at_a_raft_address_is_reported);
-    tcase_add_loop_test(tcase, a_hung_disk_is_one_problem, 0, 2);
-    tcase_add_test(tcase, a_follower_behind_a_thin_link_is_not_stuck);
-    tcase_add_test(tcase, refused_connections_to_a_node_that_is_down_are_no_further_finding);
-    tcase_add_test(tcase, a_stale_leader_is_a_problem);
-    tcase_add_test(tcase, nodes_of_other_clusters_and_non_members_are_reported);
-    tcase_add_test(tcase, an_unused_endpoint_is_not_a_problem);
-    tcase_add_test(tcase, a_member_that_never_started_is_named_by_its_raft_address);
-    tcase_add_test(tcase, views_disagree_until_the_leader_notices_a_dead_member);
-    tcase_add_test(tcase, a_member_restarted_with_an_empty_directory_is_reported);
-    tcase_add_test(tcase, a_node_left_in_the_old_cluster_after_recovery_is_reported);
-    tcase_add_test(tcase, of_two_clusters_the_established_or_recovered_one_is_diagnosed);
-    tcase_add_test(tcase, an_unfinished_restore_is_explained_from_both_sides);
-    tcase_add_test(tcase, bootstrap_needs_all_initial_members);
-    tcase_add_test(tcase, a_backup_must_be_restored_on_every_node);
-    tcase_add_test(tcase, a_joint_configuration_needs_a_majority_of_the_new_voters);
-    tcase_add_test(tcase, different_state_digests_and_alarms_are_reported);
-    tcase_add_test(tcase, state_digests_after_different_entries_are_not_compared);
-    tcase_add_test(tcase, a_disk_much_slower_than_the_others_is_reported);
-    tcase_add_test(tcase, clock_skew_beyond_the_measurement_error_is_reported);
-    tcase_add_test(tcase, lagging_and_stuck_members_are_reported);
-    tcase_add_test(tcase, an_unreachable_learner_is_only_a_warning);
-    tcase_add_test(tcase, mixed_versions_and_a_single_voter_are_warnings);
-    tcase_add_test(tcase, a_defragmentation_is_suggested_for_64_mib_and_half_of_the_files);
-    tcase_add_loop_test(tcase, a_backup_is_too_old_after_two_days, 0, 2);
-    tcase_add_test(tcase, status_and_info_responses_are_parsed);
-    tcase_add_test(tcase, json_findings_preserve_every_byte);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

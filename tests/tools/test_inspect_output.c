@@ -1,5 +1,6 @@
 /* test_inspect_output.c - entries, items, bytes, times and sizes as inspect prints them. */
 #include "src/tools/inspect/inspect.h"
+#include "tests/support/test.h"
 
 #include <holdfast/auth.h>
 #include <holdfast/cluster_version.h>
@@ -8,7 +9,6 @@
 #include <holdfast/configuration.h>
 #include <holdfast/text.h>
 
-#include <check.h>
 #include <stdlib.h>
 
 static char *text;
@@ -36,7 +36,9 @@ static void expect(const char *expected)
     memset(text, 0, size);
 }
 
-START_TEST(control_characters_are_escaped)
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown);
+
+TEST(control_characters_are_escaped)
 {
     text_quote(out, slice_text("plain \xc3\xa4 \"quoted\" \\ \n\t\x1b[2J"), 100);
     expect("\"plain \xc3\xa4 \\\"quoted\\\" \\\\ \\n\\t\\x1b[2J\"");
@@ -47,9 +49,8 @@ START_TEST(control_characters_are_escaped)
     text_quote(out, slice_of(NULL, 0), 4);
     expect("\"\"");
 }
-END_TEST
 
-START_TEST(times_and_sizes_are_formatted)
+TEST(times_and_sizes_are_formatted)
 {
     char time[TEXT_TIME_MAX], bytes[TEXT_SIZE_MAX];
     text_time(1795488714009, time);
@@ -65,7 +66,6 @@ START_TEST(times_and_sizes_are_formatted)
     text_size(UINT64_MAX, bytes);
     ck_assert_str_eq(bytes, "16.0 EiB");
 }
-END_TEST
 
 /* An entry as it would be read from a log. */
 static void write_entry(bool json, raft_index index, enum raft_kind kind, struct slice payload)
@@ -81,7 +81,7 @@ static void write_entry(bool json, raft_index index, enum raft_kind kind, struct
     blob_unref(blob);
 }
 
-START_TEST(conditions_are_shown)
+TEST(conditions_are_shown)
 {
     const struct kv_op ops[] = {
         { .type = KV_SET, .condition = CONDITION_REVISION, .revision = 0, .key = slice_text("new"), .value = slice_text("v") },
@@ -103,9 +103,8 @@ START_TEST(conditions_are_shown)
            "{\"op\":\"delete-prefix\",\"prefix\":\"all/\"}]}\n");
     blob_unref(command);
 }
-END_TEST
 
-START_TEST(transactions_are_shown_with_both_branches)
+TEST(transactions_are_shown_with_both_branches)
 {
     const struct kv_op ops[] = {
         { .type = KV_GUARD, .aspect = ASPECT_EXISTS, .relation = RELATION_EQ, .key = slice_text("lock") },
@@ -129,9 +128,8 @@ START_TEST(transactions_are_shown_with_both_branches)
            "{\"op\":\"list\",\"prefix\":\"l/\",\"limit\":9}]}\n");
     blob_unref(command);
 }
-END_TEST
 
-START_TEST(configurations_are_shown_with_pending_changes)
+TEST(configurations_are_shown_with_pending_changes)
 {
     struct configuration c = { .members = { .n = 3, .joint = true, .version = CLUSTER_VERSION_FIRST } };
     const struct raft_member members[] = { { 1, true, true, false, false, 11 },
@@ -149,9 +147,8 @@ START_TEST(configurations_are_shown_with_pending_changes)
                                        "0000000000000003 n3:9001 learner replaces 0000000000000001\n"));
     blob_unref(blob);
 }
-END_TEST
 
-START_TEST(corrupt_and_unknown_records_are_marked)
+TEST(corrupt_and_unknown_records_are_marked)
 {
     write_entry(false, 13, RAFT_DATA, slice_text("?"));
     expect("13        term 7    unknown   2026-11-24T02:51:54.009Z       33 B  a command unknown to this "
@@ -168,9 +165,8 @@ START_TEST(corrupt_and_unknown_records_are_marked)
     inspect_write_item(out, true, &item);
     expect("{\"table\":\"members\",\"key\":\"k\",\"size\":5,\"damaged\":true}\n");
 }
-END_TEST
 
-START_TEST(roles_and_tokens_are_shown_without_secrets)
+TEST(roles_and_tokens_are_shown_without_secrets)
 {
     struct auth_token token = { .id = 0xab, .name = slice_text("billing"), .expires_ms = 1795488714009,
                                 .n_roles = 1, .roles = { slice_text("app") } };
@@ -204,25 +200,4 @@ START_TEST(roles_and_tokens_are_shown_without_secrets)
     for (int i = 0; i < 2; i++)
         blob_unref(made[i]);
     blob_unref(as);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("inspect");
-    TCase *tcase = tcase_create("lines");
-    tcase_add_checked_fixture(tcase, setup, teardown);
-    tcase_add_test(tcase, control_characters_are_escaped);
-    tcase_add_test(tcase, times_and_sizes_are_formatted);
-    tcase_add_test(tcase, conditions_are_shown);
-    tcase_add_test(tcase, transactions_are_shown_with_both_branches);
-    tcase_add_test(tcase, configurations_are_shown_with_pending_changes);
-    tcase_add_test(tcase, corrupt_and_unknown_records_are_marked);
-    tcase_add_test(tcase, roles_and_tokens_are_shown_without_secrets);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

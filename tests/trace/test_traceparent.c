@@ -1,7 +1,8 @@
 /* test_traceparent.c - the W3C `traceparent` header, which carries a caller's trace into a node. */
+#include "tests/support/test.h"
+
 #include <holdfast/trace.h>
 
-#include <check.h>
 #include <string.h>
 
 #define TRACE_ID "4bf92f3577b34da6a3ce929d0e0e4736"
@@ -17,7 +18,7 @@ static const char *const malformed[] = {
     "00-" TRACE_ID "-00f067aa0ba902bx-01",
 };
 
-START_TEST(a_header_is_written_as_it_was_read)
+LOOP_TEST(a_header_is_written_as_it_was_read, 0, 2)
 {
     const char *header = _i == 0 ? "00-" TRACE_ID "-" SPAN_ID "-00" : "00-" TRACE_ID "-" SPAN_ID "-01";
     struct trace_context context;
@@ -28,17 +29,15 @@ START_TEST(a_header_is_written_as_it_was_read)
     trace_format(&context, written);
     ck_assert_str_eq(written, header);
 }
-END_TEST
 
-START_TEST(a_malformed_header_is_rejected)
+LOOP_TEST(a_malformed_header_is_rejected, 0, sizeof malformed / sizeof malformed[0])
 {
     struct trace_context context;
 
     ck_assert_msg(!trace_parse(malformed[_i], &context), "accepted \"%s\"", malformed[_i]);
 }
-END_TEST
 
-START_TEST(a_child_span_stays_in_the_trace_and_names_its_parent)
+TEST(a_child_span_stays_in_the_trace_and_names_its_parent)
 {
     struct trace_context caller;
     unsigned char parent[sizeof caller.span];
@@ -49,21 +48,4 @@ START_TEST(a_child_span_stays_in_the_trace_and_names_its_parent)
     ck_assert_mem_eq(child.trace, caller.trace, sizeof caller.trace);
     ck_assert_mem_eq(parent, caller.span, sizeof parent);
     ck_assert_mem_ne(child.span, caller.span, sizeof caller.span);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("traceparent");
-    TCase *tcase = tcase_create("all");
-
-    tcase_add_loop_test(tcase, a_header_is_written_as_it_was_read, 0, 2);
-    tcase_add_loop_test(tcase, a_malformed_header_is_rejected, 0, sizeof malformed / sizeof malformed[0]);
-    tcase_add_test(tcase, a_child_span_stays_in_the_trace_and_names_its_parent);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
 }

@@ -3,6 +3,7 @@
 #include <holdfast/cluster_version.h>
 #include <holdfast/configuration.h>
 
+#include "tests/support/test.h"
 #include "wire_fixture.h"
 
 static struct configuration sample(void)
@@ -54,7 +55,9 @@ static void expect_round_trip(const struct configuration *configuration)
     blob_unref(blob);
 }
 
-START_TEST(configurations_round_trip)
+TEST_SETTINGS(.timeout_s = 60);
+
+TEST(configurations_round_trip)
 {
     struct configuration one = sample();
     expect_round_trip(&one);
@@ -69,9 +72,8 @@ START_TEST(configurations_round_trip)
     }
     expect_round_trip(&one);
 }
-END_TEST
 
-START_TEST(a_configuration_matches_the_golden_bytes)
+TEST(a_configuration_matches_the_golden_bytes)
 {
     struct configuration configuration = sample();
     configuration.members.n = 1;
@@ -83,9 +85,8 @@ START_TEST(a_configuration_matches_the_golden_bytes)
                                  "686f7374303a393030300b00000000000000");
     blob_unref(blob);
 }
-END_TEST
 
-START_TEST(a_configuration_record_round_trips)
+TEST(a_configuration_record_round_trips)
 {
     struct configuration configuration = sample();
     struct blob *payload = configuration_encode(&configuration);
@@ -97,7 +98,6 @@ START_TEST(a_configuration_record_round_trips)
     blob_unref(blob);
     blob_unref(payload);
 }
-END_TEST
 
 /* ---- what contradicts itself */
 
@@ -131,7 +131,7 @@ static void make_invalid(struct configuration *c, int how)
 
 enum { WAYS = 17 };
 
-START_TEST(inconsistent_configurations_are_refused)
+TEST(inconsistent_configurations_are_refused)
 {
     for (int how = 0; how < WAYS; how++) {
         struct configuration spoilt = sample();
@@ -139,7 +139,6 @@ START_TEST(inconsistent_configurations_are_refused)
         ck_assert_msg(!configuration_valid(&spoilt), "way %d is taken for valid", how);
     }
 }
-END_TEST
 
 static enum err decoding_of(const struct configuration *configuration)
 {
@@ -150,7 +149,7 @@ static enum err decoding_of(const struct configuration *configuration)
     return err;
 }
 
-START_TEST(an_entry_needs_a_supported_version_and_each_voters_data_directory_id)
+TEST(an_entry_needs_a_supported_version_and_each_voters_data_directory_id)
 {
     struct configuration configuration = sample();
     configuration.members.version = cluster_version_supported();
@@ -163,7 +162,6 @@ START_TEST(an_entry_needs_a_supported_version_and_each_voters_data_directory_id)
         ck_assert_int_eq(decoding_of(&configuration), ERR_CORRUPT);
     }
 }
-END_TEST
 
 /* Whatever the bytes are: refused, or valid and written back as the same bytes. */
 static bool feed(struct slice bytes)
@@ -181,7 +179,7 @@ static bool feed(struct slice bytes)
     return ok;
 }
 
-START_TEST(hostile_bytes_are_refused_or_reencode_identically)
+TEST(hostile_bytes_are_refused_or_reencode_identically)
 {
     struct configuration configuration = sample();
     struct blob *blob = configuration_encode(&configuration);
@@ -205,7 +203,6 @@ START_TEST(hostile_bytes_are_refused_or_reencode_identically)
     free(work);
     blob_unref(blob);
 }
-END_TEST
 
 /* Refused, or written back as the same bytes. */
 static bool feed_roster(struct slice bytes)
@@ -222,7 +219,7 @@ static bool feed_roster(struct slice bytes)
     return ok;
 }
 
-START_TEST(a_roster_round_trips_and_damaged_ones_stay_within_their_bytes)
+TEST(a_roster_round_trips_and_damaged_ones_stay_within_their_bytes)
 {
     static const unsigned char empty_parts[12 + 4 * (MEMBERS_MAX + 1)];
     struct blob *blob = roster_encode(&(struct roster){ 7, slice_text("abc"), 1, { slice_text("de") } });
@@ -237,7 +234,6 @@ START_TEST(a_roster_round_trips_and_damaged_ones_stay_within_their_bytes)
     ck_assert(!feed_roster(slice_of(empty_parts, sizeof empty_parts)));
     blob_unref(blob);
 }
-END_TEST
 
 /* ---- changes between nodes */
 
@@ -267,7 +263,7 @@ static void expect_change(const struct member_change *change)
     blob_unref(blob);
 }
 
-START_TEST(membership_changes_round_trip)
+TEST(membership_changes_round_trip)
 {
     expect_change(&(struct member_change){ .type = MEMBER_ADD, .id = 5, .stay_learner = true,
                                            .raft_addr = "a:1", .incarnation = 77 });
@@ -276,9 +272,8 @@ START_TEST(membership_changes_round_trip)
     expect_change(&(struct member_change){ .type = MEMBER_LEAD });
     expect_change(&(struct member_change){ .type = MEMBER_FINALIZE });
 }
-END_TEST
 
-START_TEST(membership_change_replies_round_trip)
+TEST(membership_change_replies_round_trip)
 {
     struct configuration configuration = sample(), got;
     struct blob *encoded = configuration_encode(&configuration);
@@ -297,31 +292,4 @@ START_TEST(membership_change_replies_round_trip)
     expect_same(&got, &configuration);
     blob_unref(blob);
     blob_unref(encoded);
-}
-END_TEST
-
-int main(void)
-{
-    const TTest *const tests[] = {
-        configurations_round_trip,
-        a_configuration_matches_the_golden_bytes,
-        a_configuration_record_round_trips,
-        inconsistent_configurations_are_refused,
-        hostile_bytes_are_refused_or_reencode_identically,
-        a_roster_round_trips_and_damaged_ones_stay_within_their_bytes,
-        membership_changes_round_trip,
-        membership_change_replies_round_trip,
-        an_entry_needs_a_supported_version_and_each_voters_data_directory_id,
-    };
-    Suite *suite = suite_create("configurations");
-    TCase *tcase = tcase_create("configurations");
-    tcase_set_timeout(tcase, 60);
-    for (size_t i = 0; i < sizeof tests / sizeof tests[0]; i++)
-        tcase_add_test(tcase, tests[i]);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -3,6 +3,7 @@
 #include <holdfast/formats.h>
 
 #include "wire_fixture.h"
+#include "tests/support/test.h"
 
 static struct frame_scratch scratch;
 
@@ -36,7 +37,7 @@ static void expect_same_again(const struct frame *frame)
     blob_unref(blob);
 }
 
-START_TEST(every_frame_round_trips)
+TEST(every_frame_round_trips)
 {
     struct samples samples;
     samples_init(&samples);
@@ -44,9 +45,8 @@ START_TEST(every_frame_round_trips)
         expect_same_again(&samples.frames[i]);
     samples_fini(&samples);
 }
-END_TEST
 
-START_TEST(raft_messages_keep_their_fields)
+TEST(raft_messages_keep_their_fields)
 {
     struct samples samples;
     samples_init(&samples);
@@ -107,9 +107,8 @@ START_TEST(raft_messages_keep_their_fields)
     }
     samples_fini(&samples);
 }
-END_TEST
 
-START_TEST(non_raft_frames_keep_their_fields)
+TEST(non_raft_frames_keep_their_fields)
 {
     struct samples samples;
     struct frame back[SAMPLE_FRAMES];
@@ -152,9 +151,8 @@ START_TEST(non_raft_frames_keep_their_fields)
         blob_unref(blobs[i]);
     samples_fini(&samples);
 }
-END_TEST
 
-START_TEST(extreme_values_round_trip)
+TEST(extreme_values_round_trip)
 {
     static unsigned char large[COMMAND_SIZE_MAX];
     struct frame frame = sample_msg(RAFT_VOTE);
@@ -202,9 +200,8 @@ START_TEST(extreme_values_round_trip)
                                   (uint16_t)(1u << i), (uint16_t)i };
     expect_same_again(&frame);
 }
-END_TEST
 
-START_TEST(local_disk_errors_are_sent_as_internal_errors)
+TEST(local_disk_errors_are_sent_as_internal_errors)
 {
     struct frame frame = { .type = FRAME_FORWARD_REPLY, .request = 1 }, back;
     frame.forward_reply.outcome = OUTCOME_UNKNOWN;
@@ -216,7 +213,6 @@ START_TEST(local_disk_errors_are_sent_as_internal_errors)
         blob_unref(blob);
     }
 }
-END_TEST
 
 /* ---- appends */
 
@@ -253,7 +249,7 @@ static enum err decode_append(const struct append *append)
     return err;
 }
 
-START_TEST(inconsistent_appends_are_refused)
+TEST(inconsistent_appends_are_refused)
 {
     static const struct append good[] = {
         { 0, 0, 1, 1, 1, { 1 } },
@@ -276,9 +272,8 @@ START_TEST(inconsistent_appends_are_refused)
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++)
         ck_assert_msg(decode_append(&bad[i]) == ERR_CORRUPT, "bad append %zu", i);
 }
-END_TEST
 
-START_TEST(an_append_holds_the_largest_batch)
+TEST(an_append_holds_the_largest_batch)
 {
     static struct slice bytes[RAFT_BATCH_MAX];
     static struct blob *records[RAFT_BATCH_MAX];
@@ -309,9 +304,8 @@ START_TEST(an_append_holds_the_largest_batch)
     }
     blob_unref(blob);
 }
-END_TEST
 
-START_TEST(inconsistent_messages_are_refused)
+TEST(inconsistent_messages_are_refused)
 {
     struct frame bad[9], back;
     bad[0] = sample_msg(RAFT_HEARTBEAT), bad[0].raft.msg.from = 0;
@@ -329,11 +323,10 @@ START_TEST(inconsistent_messages_are_refused)
         blob_unref(blob);
     }
 }
-END_TEST
 
 /* ---- rows of frames */
 
-START_TEST(frames_are_decoded_one_by_one)
+TEST(frames_are_decoded_one_by_one)
 {
     struct samples samples;
     unsigned char bytes[8192];
@@ -354,7 +347,6 @@ START_TEST(frames_are_decoded_one_by_one)
     ck_assert_int_eq(frame_decode(&rest, &scratch, &back), ERR_NOT_FOUND);
     samples_fini(&samples);
 }
-END_TEST
 
 /* ---- known answers */
 
@@ -432,7 +424,7 @@ _Static_assert(HEALTHS == 11 && DEGRADATIONS == 3 && MEMBERS_MAX == 16 && RAFT_B
                "the previous release would refuse such frames");
 _Static_assert(FRAME_VERSION_NEWEST > 9 || FRAME_TYPE_LAST == 18, "a new type needs a new frame version");
 
-START_TEST(frames_match_the_golden_bytes)
+TEST(frames_match_the_golden_bytes)
 {
     struct samples samples;
     samples_init(&samples);
@@ -442,27 +434,4 @@ START_TEST(frames_match_the_golden_bytes)
         blob_unref(blob);
     }
     samples_fini(&samples);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("wire frames");
-    TCase *tcase = tcase_create("frames");
-    tcase_add_test(tcase, every_frame_round_trips);
-    tcase_add_test(tcase, raft_messages_keep_their_fields);
-    tcase_add_test(tcase, non_raft_frames_keep_their_fields);
-    tcase_add_test(tcase, extreme_values_round_trip);
-    tcase_add_test(tcase, local_disk_errors_are_sent_as_internal_errors);
-    tcase_add_test(tcase, inconsistent_appends_are_refused);
-    tcase_add_test(tcase, an_append_holds_the_largest_batch);
-    tcase_add_test(tcase, inconsistent_messages_are_refused);
-    tcase_add_test(tcase, frames_are_decoded_one_by_one);
-    tcase_add_test(tcase, frames_match_the_golden_bytes);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

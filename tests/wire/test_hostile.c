@@ -3,6 +3,7 @@
  *
  * Frames whose checksum was recomputed by an attacker are the interesting ones: there the checks
  * behind the checksum are the only defence. */
+#include "tests/support/test.h"
 #include "wire_fixture.h"
 
 #include <holdfast/checksum.h>
@@ -81,7 +82,9 @@ static void feed_bit_flips(struct slice bytes, feed_fn *feed, bool flips_must_fa
     free(work);
 }
 
-START_TEST(no_flipped_bit_of_a_frame_goes_unnoticed)
+TEST_SETTINGS(.timeout_s = 120);
+
+TEST(no_flipped_bit_of_a_frame_goes_unnoticed)
 {
     struct samples samples;
     samples_init(&samples);
@@ -92,9 +95,8 @@ START_TEST(no_flipped_bit_of_a_frame_goes_unnoticed)
     }
     samples_fini(&samples);
 }
-END_TEST
 
-START_TEST(bit_flips_in_commands_and_results_cause_no_crash)
+TEST(bit_flips_in_commands_and_results_cause_no_crash)
 {
     struct samples samples;
     struct member_info member = sample_member();
@@ -118,7 +120,6 @@ START_TEST(bit_flips_in_commands_and_results_cause_no_crash)
     blob_unref(blob);
     samples_fini(&samples);
 }
-END_TEST
 
 /* ---- what an attacker who knows the checksum can do */
 
@@ -137,7 +138,7 @@ static void forge(unsigned char *bytes, size_t size)
         bytes[i] = (unsigned char)(sum >> (8 * i));
 }
 
-START_TEST(forged_frames_are_refused_or_reencode_identically)
+TEST(forged_frames_are_refused_or_reencode_identically)
 {
     struct samples samples;
     uint64_t seed = 1;
@@ -166,9 +167,8 @@ START_TEST(forged_frames_are_refused_or_reencode_identically)
     ck_assert_uint_gt(refused, 1000);
     samples_fini(&samples);
 }
-END_TEST
 
-START_TEST(wrong_lengths_are_refused)
+TEST(wrong_lengths_are_refused)
 {
     struct samples samples;
     samples_init(&samples);
@@ -197,9 +197,8 @@ START_TEST(wrong_lengths_are_refused)
     }
     samples_fini(&samples);
 }
-END_TEST
 
-START_TEST(random_bytes_cause_no_crash)
+TEST(random_bytes_cause_no_crash)
 {
     uint64_t seed = 2;
     unsigned char bytes[512];
@@ -228,23 +227,4 @@ START_TEST(random_bytes_cause_no_crash)
         feed_command(slice_of(bytes, size));
         feed_result(slice_of(bytes, size));
     }
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("wire against hostile bytes");
-    TCase *tcase = tcase_create("hostile");
-    tcase_set_timeout(tcase, 120);
-    tcase_add_test(tcase, no_flipped_bit_of_a_frame_goes_unnoticed);
-    tcase_add_test(tcase, bit_flips_in_commands_and_results_cause_no_crash);
-    tcase_add_test(tcase, forged_frames_are_refused_or_reencode_identically);
-    tcase_add_test(tcase, wrong_lengths_are_refused);
-    tcase_add_test(tcase, random_bytes_cause_no_crash);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

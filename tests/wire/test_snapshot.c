@@ -1,5 +1,6 @@
 /* test_snapshot.c - the frames with which a snapshot is fetched: they keep their fields, and
  * what no node sends is refused. */
+#include "tests/support/test.h"
 #include "wire_fixture.h"
 
 #include <holdfast/checksum.h>
@@ -61,7 +62,7 @@ static enum err again(const struct frame *frame)
     return err;
 }
 
-START_TEST(the_frames_of_snapshots_keep_their_fields)
+TEST(the_frames_of_snapshots_keep_their_fields)
 {
     struct frame frames[FRAMES], back[FRAMES];
     struct blob *blobs[FRAMES];
@@ -99,9 +100,8 @@ START_TEST(the_frames_of_snapshots_keep_their_fields)
     for (int i = 0; i < FRAMES; i++)
         blob_unref(blobs[i]);
 }
-END_TEST
 
-START_TEST(a_snapshot_chunk_of_the_largest_size_fits_a_frame)
+TEST(a_snapshot_chunk_of_the_largest_size_fits_a_frame)
 {
     static unsigned char large[SNAPSHOT_CHUNK_MAX];
     struct frame frame = { .type = FRAME_SNAPSHOT_CHUNK }, back;
@@ -114,9 +114,8 @@ START_TEST(a_snapshot_chunk_of_the_largest_size_fits_a_frame)
     ck_assert_uint_eq(back.snapshot_chunk.bytes.size, SNAPSHOT_CHUNK_MAX);
     blob_unref(blob);
 }
-END_TEST
 
-START_TEST(invalid_snapshot_frames_are_refused)
+TEST(invalid_snapshot_frames_are_refused)
 {
     struct frame frames[FRAMES], bad;
     fill(frames);
@@ -147,10 +146,9 @@ START_TEST(invalid_snapshot_frames_are_refused)
     bad = frames[5], bad.snapshot_chunk.total = 1; /* neither bytes nor gone */
     ck_assert_int_eq(again(&bad), ERR_CORRUPT);
 }
-END_TEST
 
 /* I15: the frame's checksum covers the part's bytes too. */
-START_TEST(no_flipped_bit_and_no_truncation_goes_unnoticed)
+TEST(no_flipped_bit_and_no_truncation_goes_unnoticed)
 {
     struct frame frames[FRAMES], back;
     fill(frames);
@@ -170,10 +168,9 @@ START_TEST(no_flipped_bit_and_no_truncation_goes_unnoticed)
         blob_unref(blob);
     }
 }
-END_TEST
 
 /* With the right checksum over wrong bytes: refused, or the same bytes when encoded again. */
-START_TEST(forged_frames_are_refused_or_reencode_identically)
+TEST(forged_frames_are_refused_or_reencode_identically)
 {
     struct frame frames[FRAMES], back;
     uint64_t seed = 5;
@@ -204,9 +201,8 @@ START_TEST(forged_frames_are_refused_or_reencode_identically)
     ck_assert_uint_gt(accepted, 1000);
     ck_assert_uint_gt(refused, 1000);
 }
-END_TEST
 
-START_TEST(snapshot_frames_match_the_golden_bytes)
+TEST(snapshot_frames_match_the_golden_bytes)
 {
     static const char *const wanted[FRAMES] = {
         "380e59291d4f79cc30000000090000004d0000000000000029000000000000002a00000000000000"
@@ -231,23 +227,4 @@ START_TEST(snapshot_frames_match_the_golden_bytes)
         expect_hex(blob_slice(blob), wanted[i]);
         blob_unref(blob);
     }
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("wire frames of snapshots");
-    TCase *tcase = tcase_create("snapshots");
-    tcase_add_test(tcase, the_frames_of_snapshots_keep_their_fields);
-    tcase_add_test(tcase, a_snapshot_chunk_of_the_largest_size_fits_a_frame);
-    tcase_add_test(tcase, invalid_snapshot_frames_are_refused);
-    tcase_add_test(tcase, no_flipped_bit_and_no_truncation_goes_unnoticed);
-    tcase_add_test(tcase, forged_frames_are_refused_or_reencode_identically);
-    tcase_add_test(tcase, snapshot_frames_match_the_golden_bytes);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -1,5 +1,6 @@
 /* test_wire.c - records, commands, results, envelopes and identities survive encoding and
  * decoding. */
+#include "tests/support/test.h"
 #include "wire_fixture.h"
 
 #include <holdfast/auth.h>
@@ -24,7 +25,7 @@ static void expect_record(const struct record *record)
     blob_unref(blob);
 }
 
-START_TEST(records_round_trip)
+TEST(records_round_trip)
 {
     struct blob *large = blob_new(COMMAND_SIZE_MAX);
     memset(large->data, 0xa5, large->size);
@@ -35,9 +36,8 @@ START_TEST(records_round_trip)
                                     .payload = blob_slice(large) });
     blob_unref(large);
 }
-END_TEST
 
-START_TEST(a_record_at_another_index_fails_its_checksum)
+TEST(a_record_at_another_index_fails_its_checksum)
 {
     struct record record = { 42, 7, RAFT_DATA, 9, .payload = slice_text("payload") }, back;
     struct blob *blob = record_encode(&record);
@@ -47,9 +47,8 @@ START_TEST(a_record_at_another_index_fails_its_checksum)
     ck_assert_int_eq(record_decode(0, blob_slice(blob), &back), ERR_CORRUPT);
     blob_unref(blob);
 }
-END_TEST
 
-START_TEST(a_flipped_bit_of_a_record_is_detected)
+TEST(a_flipped_bit_of_a_record_is_detected)
 {
     struct record record = { 42, 7, RAFT_DATA, 9, .payload = slice_text("payload") }, back;
     struct blob *blob = record_encode(&record);
@@ -63,7 +62,6 @@ START_TEST(a_flipped_bit_of_a_record_is_detected)
     ck_assert_int_eq(record_decode(42, blob_slice(blob), &back), OK);
     blob_unref(blob);
 }
-END_TEST
 
 /* ---- commands */
 
@@ -101,7 +99,7 @@ static void expect_ops(const struct kv_op *ops, uint32_t n)
     blob_unref(blob);
 }
 
-START_TEST(programs_round_trip)
+TEST(programs_round_trip)
 {
     struct kv_op ops[SAMPLE_OPS];
     sample_ops(ops);
@@ -110,9 +108,8 @@ START_TEST(programs_round_trip)
     for (uint32_t i = 0; i < SAMPLE_OPS; i++)
         expect_ops(&ops[i], 1);
 }
-END_TEST
 
-START_TEST(the_largest_programs_round_trip)
+TEST(the_largest_programs_round_trip)
 {
     static unsigned char key[KEY_SIZE_MAX + 1], value[VALUE_SIZE_MAX];
     static struct kv_op ops[PROGRAM_OPS_MAX];
@@ -129,7 +126,6 @@ START_TEST(the_largest_programs_round_trip)
                                  .value = slice_of(value, 500) };
     expect_ops(ops, PROGRAM_OPS_MAX);
 }
-END_TEST
 
 /* Encodes one operation, writes `byte` at `at`, and returns the result of decoding that. */
 static enum err decode_changed(struct kv_op op, size_t at, unsigned char byte)
@@ -143,7 +139,7 @@ static enum err decode_changed(struct kv_op op, size_t at, unsigned char byte)
     return err;
 }
 
-START_TEST(malformed_programs_are_refused)
+TEST(malformed_programs_are_refused)
 {
     struct slice key = slice_text("key");
     struct kv_op set = { .type = KV_SET, .key = key, .value = slice_text("value") };
@@ -173,9 +169,8 @@ START_TEST(malformed_programs_are_refused)
         ck_assert_msg(decode_changed(cases[i].op, cases[i].at, cases[i].byte) == ERR_CORRUPT,
                       "case %zu: byte %zu may not be %u", i, cases[i].at, cases[i].byte);
 }
-END_TEST
 
-START_TEST(unused_fields_and_invalid_operands_are_refused)
+TEST(unused_fields_and_invalid_operands_are_refused)
 {
     struct slice a = slice_text("a");
     const struct kv_op cases[] = {
@@ -224,9 +219,8 @@ START_TEST(unused_fields_and_invalid_operands_are_refused)
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
         ck_assert_msg(command_encode_program(&cases[i], 1) == NULL, "case %zu was encoded", i);
 }
-END_TEST
 
-START_TEST(an_oversized_key_is_refused_by_the_decoder)
+TEST(an_oversized_key_is_refused_by_the_decoder)
 {
     static unsigned char bytes[12 + KEY_SIZE_MAX + 1] = { COMMAND_PROGRAM, 0, 1, 0, KV_GET };
     struct command back;
@@ -235,7 +229,6 @@ START_TEST(an_oversized_key_is_refused_by_the_decoder)
     little_endian_put(bytes + 6, KEY_SIZE_MAX, 2);
     ck_assert_int_eq(command_decode(slice_of(bytes, sizeof bytes - 1), ops_out, &back), OK);
 }
-END_TEST
 
 static void expect_encoded(struct blob *command, bool wanted)
 {
@@ -246,7 +239,7 @@ static void expect_encoded(struct blob *command, bool wanted)
     blob_unref(command);
 }
 
-START_TEST(encoders_reject_invalid_input_without_asserting)
+TEST(encoders_reject_invalid_input_without_asserting)
 {
     static char bytes[VALUE_SIZE_MAX + 1];
     static struct kv_op ops[PROGRAM_OPS_MAX + 1];
@@ -284,9 +277,8 @@ START_TEST(encoders_reject_invalid_input_without_asserting)
     expect_encoded(command_encode_delete_role(slice_of(bytes, IDENTITY_NAME_MAX + 1)), false);
     expect_encoded(command_encode_idempotent(&(struct idempotency) { 0 }, slice_of(bytes, 8)), false);
 }
-END_TEST
 
-START_TEST(transactions_compile_to_guards_and_a_skip)
+TEST(transactions_compile_to_guards_and_a_skip)
 {
     enum { MIDDLE = SAMPLE_IF + SAMPLE_THEN };
     struct kv_op ops[SAMPLE_TXN];
@@ -307,7 +299,6 @@ START_TEST(transactions_compile_to_guards_and_a_skip)
     ck_assert_uint_eq(back.n, 1);
     blob_unref(blob);
 }
-END_TEST
 
 /* ---- headers */
 
@@ -326,7 +317,7 @@ static struct blob *as_user(struct blob *command, uint64_t token, uint32_t gener
     return out;
 }
 
-START_TEST(each_part_of_the_header_is_set_without_changing_the_other)
+TEST(each_part_of_the_header_is_set_without_changing_the_other)
 {
     struct blob *body = sample_txn_command();
     struct blob *one = as_user(with_key(blob_ref(body), "k", "a b"), 5, 3);
@@ -349,7 +340,6 @@ START_TEST(each_part_of_the_header_is_set_without_changing_the_other)
     blob_unref(other);
     blob_unref(body);
 }
-END_TEST
 
 static void expect_corrupt(struct blob *command)
 {
@@ -358,7 +348,7 @@ static void expect_corrupt(struct blob *command)
     blob_unref(command);
 }
 
-START_TEST(a_limits_command_has_two_numbers_and_nothing_else)
+TEST(a_limits_command_has_two_numbers_and_nothing_else)
 {
     struct blob *command = command_encode_limits(UINT64_MAX - 1, UINT64_C(8) << 30);
     struct command back;
@@ -370,9 +360,8 @@ START_TEST(a_limits_command_has_two_numbers_and_nothing_else)
     command->data[7] = 1;
     expect_corrupt(command);
 }
-END_TEST
 
-START_TEST(invalid_headers_are_refused)
+TEST(invalid_headers_are_refused)
 {
     struct member_info member = sample_member();
     expect_corrupt(as_user(command_encode_time(), 5, 0));
@@ -392,9 +381,8 @@ START_TEST(invalid_headers_are_refused)
     expect_corrupt(twice);
     blob_unref(once);
 }
-END_TEST
 
-START_TEST(an_idempotency_key_sends_a_read_through_the_log)
+TEST(an_idempotency_key_sends_a_read_through_the_log)
 {
     const struct kv_op get = { .type = KV_GET, .key = slice_text("a") };
     struct blob *command = as_user(command_encode_program(&get, 1), 5, 0);
@@ -408,11 +396,10 @@ START_TEST(an_idempotency_key_sends_a_read_through_the_log)
     ck_assert(!command_is_readonly(blob_slice(command)));
     blob_unref(command);
 }
-END_TEST
 
 /* ---- other commands */
 
-START_TEST(lease_commands_have_fixed_sizes)
+TEST(lease_commands_have_fixed_sizes)
 {
     for (raft_index granted = 0; granted < 2; granted++) {
         const struct lease_info lease = { .id = 3, .ttl_ms = 5000, .owner = 4, .granted = granted };
@@ -427,9 +414,8 @@ START_TEST(lease_commands_have_fixed_sizes)
         }
     }
 }
-END_TEST
 
-START_TEST(published_member_attributes_round_trip)
+TEST(published_member_attributes_round_trip)
 {
     char address[ADDRESS_MAX], name[NODE_NAME_MAX];
     memset(address, 'h', sizeof address);
@@ -452,9 +438,8 @@ START_TEST(published_member_attributes_round_trip)
         blob_unref(blob);
     }
 }
-END_TEST
 
-START_TEST(published_member_attributes_must_be_valid_text)
+TEST(published_member_attributes_must_be_valid_text)
 {
     struct member_info member = sample_member();
     struct blob *blob = command_encode_announce(&member);
@@ -470,7 +455,6 @@ START_TEST(published_member_attributes_must_be_valid_text)
     ck_assert_int_eq(command_decode(blob_slice(blob), ops_out, &back), ERR_CORRUPT); /* id 0 */
     blob_unref(blob);
 }
-END_TEST
 
 /* ---- results */
 
@@ -506,7 +490,7 @@ static void expect_result(const struct command_result *result)
     blob_unref(blob);
 }
 
-START_TEST(results_round_trip)
+TEST(results_round_trip)
 {
     struct kv_result results[SAMPLE_RESULTS];
     struct command_result result = sample_result(results);
@@ -523,9 +507,8 @@ START_TEST(results_round_trip)
     expect_result(&(struct command_result){ .err = ERR_TOO_LARGE, .failed_op = 3 });
     expect_result(&(struct command_result){ .err = ERR_BAD_REQUEST });
 }
-END_TEST
 
-START_TEST(results_hold_as_much_as_a_batch_may_return)
+TEST(results_hold_as_much_as_a_batch_may_return)
 {
     enum { PARTS = 16, PART_SIZE = BATCH_RESULT_MAX / PARTS };
     static unsigned char value[PART_SIZE - KV_ITEM_OVERHEAD - 1];
@@ -547,7 +530,6 @@ START_TEST(results_hold_as_much_as_a_batch_may_return)
     blob_unref(blob);
     kv_page_clear(&page);
 }
-END_TEST
 
 /* ---- envelopes */
 
@@ -560,7 +542,7 @@ static struct envelope sample_envelope(void)
     return envelope;
 }
 
-START_TEST(peer_message_headers_round_trip)
+TEST(peer_message_headers_round_trip)
 {
     unsigned char bytes[ENVELOPE_SIZE + 5] = { 0 };
     struct envelope envelope = sample_envelope(), back;
@@ -575,7 +557,6 @@ START_TEST(peer_message_headers_round_trip)
     ck_assert_uint_eq(back.cluster_version, envelope.cluster_version);
     ck_assert_mem_eq(back.incarnation, envelope.incarnation, INCARNATION_SIZE);
 }
-END_TEST
 
 static void expect_refused(struct slice bytes, const char *word)
 {
@@ -588,7 +569,7 @@ static void expect_refused(struct slice bytes, const char *word)
     free(copy);
 }
 
-START_TEST(a_refused_peer_message_header_comes_with_a_reason)
+TEST(a_refused_peer_message_header_comes_with_a_reason)
 {
     unsigned char bytes[ENVELOPE_SIZE];
     struct envelope envelope = sample_envelope(), wrong;
@@ -612,11 +593,10 @@ START_TEST(a_refused_peer_message_header_comes_with_a_reason)
     envelope_encode(&wrong, bytes);
     expect_refused(slice_of(bytes, sizeof bytes), "more frames");
 }
-END_TEST
 
 /* ---- identity */
 
-START_TEST(node_names_must_be_printable_utf8)
+TEST(node_names_must_be_printable_utf8)
 {
     static const char *const good[] = { "node1", "n", "K\xc3\xb6ln 2", "a\"b\\c", "\xe2\x9c\x93" };
     static const char *const bad[] = { "", "a\nb", "\x7f", "\xc3", "\xff", "\xc2\x85", "a\tb",
@@ -631,9 +611,8 @@ START_TEST(node_names_must_be_printable_utf8)
     ck_assert(node_name_valid(slice_of(name, NODE_NAME_MAX)));
     ck_assert(!node_name_valid(slice_of(name, NODE_NAME_MAX + 1)));
 }
-END_TEST
 
-START_TEST(addresses_are_host_and_port)
+TEST(addresses_are_host_and_port)
 {
     static const char *const good[] = { "localhost:9001", "10.0.0.1:1", "[::1]:65535", "a-b.c_d:0",
                                         "[fe80::1%eth0]:80" };
@@ -650,9 +629,8 @@ START_TEST(addresses_are_host_and_port)
     ck_assert(address_valid(slice_of(address, ADDRESS_MAX)));
     ck_assert(!address_valid(slice_of(address, ADDRESS_MAX + 1)));
 }
-END_TEST
 
-START_TEST(ids_are_the_same_on_every_node)
+TEST(ids_are_the_same_on_every_node)
 {
     raft_id one = id_of_address("localhost:9001"), two = id_of_address("localhost:9002");
     ck_assert_uint_ne(one, two);
@@ -663,12 +641,11 @@ START_TEST(ids_are_the_same_on_every_node)
                       cluster_id_of((raft_id[]){ one, two, 3 }, 3));
     ck_assert_uint_ne(cluster_id_of(&one, 1), 0);
 }
-END_TEST
 
 /* ---- known answers: what is written today must be read for ever.  A change here is a change
  * of the format on disk or between nodes, and needs a new version of it. */
 
-START_TEST(encodings_match_the_golden_bytes)
+TEST(encodings_match_the_golden_bytes)
 {
     struct record noop = { 1, 2, RAFT_NOOP, 3, .payload = { NULL, 0 } };
     struct record data = { 1042, 7, RAFT_DATA, 1700000000000, .payload = slice_text("payload") };
@@ -714,9 +691,8 @@ START_TEST(encodings_match_the_golden_bytes)
                "686f73743a38303031");
     blob_unref(blob);
 }
-END_TEST
 
-START_TEST(results_and_identities_match_the_golden_bytes)
+TEST(results_and_identities_match_the_golden_bytes)
 {
     unsigned char bytes[256];
     struct kv_result results[SAMPLE_RESULTS];
@@ -749,43 +725,4 @@ START_TEST(results_and_identities_match_the_golden_bytes)
     ck_assert_uint_eq(id_of_address("localhost:9001"), UINT64_C(0x3aebbdfe4de41190));
     ck_assert_uint_eq(cluster_id_of((raft_id[]){ 1, 2, 3 }, 3),
                      UINT64_C(0x7c68b4906e7ea780));
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("wire");
-    TCase *tcase = tcase_create("codecs");
-    tcase_add_test(tcase, records_round_trip);
-    tcase_add_test(tcase, a_record_at_another_index_fails_its_checksum);
-    tcase_add_test(tcase, a_flipped_bit_of_a_record_is_detected);
-    tcase_add_test(tcase, programs_round_trip);
-    tcase_add_test(tcase, the_largest_programs_round_trip);
-    tcase_add_test(tcase, malformed_programs_are_refused);
-    tcase_add_test(tcase, unused_fields_and_invalid_operands_are_refused);
-    tcase_add_test(tcase, an_oversized_key_is_refused_by_the_decoder);
-    tcase_add_test(tcase, encoders_reject_invalid_input_without_asserting);
-    tcase_add_test(tcase, transactions_compile_to_guards_and_a_skip);
-    tcase_add_test(tcase, each_part_of_the_header_is_set_without_changing_the_other);
-    tcase_add_test(tcase, invalid_headers_are_refused);
-    tcase_add_test(tcase, a_limits_command_has_two_numbers_and_nothing_else);
-    tcase_add_test(tcase, an_idempotency_key_sends_a_read_through_the_log);
-    tcase_add_test(tcase, lease_commands_have_fixed_sizes);
-    tcase_add_test(tcase, published_member_attributes_round_trip);
-    tcase_add_test(tcase, published_member_attributes_must_be_valid_text);
-    tcase_add_test(tcase, results_round_trip);
-    tcase_add_test(tcase, results_hold_as_much_as_a_batch_may_return);
-    tcase_add_test(tcase, peer_message_headers_round_trip);
-    tcase_add_test(tcase, a_refused_peer_message_header_comes_with_a_reason);
-    tcase_add_test(tcase, node_names_must_be_printable_utf8);
-    tcase_add_test(tcase, addresses_are_host_and_port);
-    tcase_add_test(tcase, ids_are_the_same_on_every_node);
-    tcase_add_test(tcase, encodings_match_the_golden_bytes);
-    tcase_add_test(tcase, results_and_identities_match_the_golden_bytes);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

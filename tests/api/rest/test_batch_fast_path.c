@@ -1,10 +1,10 @@
 /* test_batch_fast_path.c - the fast path for batches agrees with the general parser. */
 #include "src/api/rest/batch_parser.h"
 #include "src/api/rest/json_reader.h"
+#include "tests/support/test.h"
 
 #include <holdfast/limits.h>
 
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -36,16 +36,17 @@ static bool agrees_text(const char *body)
     return agrees(slice_text(body));
 }
 
-START_TEST(simple_batches_take_the_fast_path)
+TEST_SETTINGS(.timeout_s = 60);
+
+TEST(simple_batches_take_the_fast_path)
 {
     ck_assert(agrees_text("{\"operations\":[{\"type\":\"set\",\"key\":\"a\",\"value\":\"1\"}]}"));
     ck_assert(agrees_text("{\"operations\":[{\"type\":\"put\",\"key\":\"a\",\"value\":\"1\"}]}"));
     ck_assert(agrees_text(" {\n\"operations\" : [ { \"value\":\"\" , \"key\" :\"a/\xc3\xa4\",\t\"type\":\"set\" } ,"
                           "{\"type\":\"get\",\"key\":\"b\"},{\"key\":\"c\",\"type\":\"delete\"} ] }\r\n"));
 }
-END_TEST
 
-START_TEST(other_batches_are_left_to_the_general_parser)
+TEST(other_batches_are_left_to_the_general_parser)
 {
     static const char *const bodies[] = {
         "", "{", "{}", "{\"operations\":[]}", "{\"operations\":[{}]}", "{\"operation\":[]}",
@@ -70,9 +71,8 @@ START_TEST(other_batches_are_left_to_the_general_parser)
         ck_assert_msg(!agrees_text(bodies[i]), "taken: %s", bodies[i]);
     ck_assert(!agrees((struct slice){ NULL, 0 }) && !json_looks_like_object((struct slice){ NULL, 0 }));
 }
-END_TEST
 
-START_TEST(an_overlong_batch_does_not_take_the_fast_path)
+TEST(an_overlong_batch_does_not_take_the_fast_path)
 {
     static char body[64 * (BATCH_OPS_MAX + 2)];
     for (uint32_t n = BATCH_OPS_MAX - 1; n <= BATCH_OPS_MAX + 1; n++) {
@@ -83,9 +83,8 @@ START_TEST(an_overlong_batch_does_not_take_the_fast_path)
         ck_assert_int_eq(agrees_text(body), n <= BATCH_OPS_MAX);
     }
 }
-END_TEST
 
-START_TEST(key_limits_match_the_general_parser)
+TEST(key_limits_match_the_general_parser)
 {
     char body[KEY_SIZE_MAX + 64], key[KEY_SIZE_MAX + 2];
     for (size_t size = KEY_SIZE_MAX - 1; size <= KEY_SIZE_MAX + 1; size++) {
@@ -95,9 +94,8 @@ START_TEST(key_limits_match_the_general_parser)
         ck_assert_int_eq(agrees_text(body), size <= KEY_SIZE_MAX);
     }
 }
-END_TEST
 
-START_TEST(both_parsers_agree_on_corrupt_batches)
+TEST(both_parsers_agree_on_corrupt_batches)
 {
     static const char seed_body[] =
         "{ \"operations\" : [{\"type\":\"set\",\"key\":\"a\xc3\xa4\",\"value\":\"b c\"},"
@@ -118,23 +116,4 @@ START_TEST(both_parsers_agree_on_corrupt_batches)
         taken += agrees(slice_of(body, size));
     }
     ck_assert_uint_gt(taken, 1000);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("fast");
-    TCase *tcase = tcase_create("batches");
-    tcase_set_timeout(tcase, 60);
-    tcase_add_test(tcase, simple_batches_take_the_fast_path);
-    tcase_add_test(tcase, other_batches_are_left_to_the_general_parser);
-    tcase_add_test(tcase, an_overlong_batch_does_not_take_the_fast_path);
-    tcase_add_test(tcase, key_limits_match_the_general_parser);
-    tcase_add_test(tcase, both_parsers_agree_on_corrupt_batches);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -2,8 +2,11 @@
 #include "src/api/rest/prefix_tally.h"
 
 #include "tests/statemachine/statemachine_fixture.h"
+#include "tests/support/test.h"
 
-START_TEST(a_tally_ends_at_ten_million_keys)
+TEST_SETTINGS(.timeout_s = 300);
+
+TEST(a_tally_ends_at_ten_million_keys)
 {
     struct prefix_tally tally = { 0 };
     unsigned char key[6] = "a/";
@@ -16,9 +19,8 @@ START_TEST(a_tally_ends_at_ten_million_keys)
     ck_assert_uint_eq(tally.by_bytes.rows[0].sum.bytes, n * (KEY_OVERHEAD + sizeof key + 1000));
     prefix_tally_fini(&tally);
 }
-END_TEST
 
-START_TEST(prefixes_nest_as_deeply_as_keys_allow)
+TEST(prefixes_nest_as_deeply_as_keys_allow)
 {
     struct prefix_tally tally = { 0 };
     char key[KEY_SIZE_MAX];
@@ -31,14 +33,4 @@ START_TEST(prefixes_nest_as_deeply_as_keys_allow)
         ck_assert_uint_eq(tally.by_keys.rows[i].sum.keys, KEY_SIZE_MAX - i);
     }
     prefix_tally_fini(&tally);
-}
-END_TEST
-
-int main(void)
-{
-    const TTest *const tests[] = {
-        a_tally_ends_at_ten_million_keys,
-        prefixes_nest_as_deeply_as_keys_allow,
-    };
-    return run_tests("prefix tally", tests, sizeof tests / sizeof tests[0], 300);
 }

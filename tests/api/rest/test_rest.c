@@ -1,8 +1,8 @@
 /* test_rest.c - the REST contract, row by row, over a socket and a real node. */
 #include "tests/node/one_node.h"
 #include "tests/support/secure_socket.h"
+#include "tests/support/test.h"
 
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -37,9 +37,11 @@ static struct slice nothing(void)
     return slice_of(NULL, 0);
 }
 
+TEST_SETTINGS(.set_up = set_up, .tear_down = tear_down, .timeout_s = 60);
+
 /* ---- single keys */
 
-START_TEST(a_key_is_put_read_and_deleted)
+TEST(a_key_is_put_read_and_deleted)
 {
     rest_expect_body(rest_put(&rest, "/kv/hello", "{\"value\":\"world\"}"), 200,
                      "{\"key\":\"hello\",\"revision\":2,\"version\":1,\"created\":true}");
@@ -60,18 +62,16 @@ START_TEST(a_key_is_put_read_and_deleted)
     rest_expect_error(rest_get(&rest, "/kv/hello"), 404, "key_not_found", "not_applied",
                       "\"hello\"", NULL);
 }
-END_TEST
 
-START_TEST(a_write_that_changes_nothing_adds_no_revision)
+TEST(a_write_that_changes_nothing_adds_no_revision)
 {
     rest_put(&rest, "/kv/a", "{\"value\":\"1\"}");
     rest_expect(rest_delete(&rest, "/kv/absent"), 404);
     rest_expect(rest_put(&rest, "/kv/a?if_revision=77", "{\"value\":\"2\"}"), 412);
     ck_assert_str_eq(rest_header(rest_get(&rest, "/kv/a"), "Holdfast-Revision"), "2");
 }
-END_TEST
 
-START_TEST(head_is_get_without_the_body)
+TEST(head_is_get_without_the_body)
 {
     rest_put(&rest, "/kv/a", "{\"value\":\"12345\"}");
     size_t size = rest_get(&rest, "/kv/a")->body_size;
@@ -85,9 +85,8 @@ START_TEST(head_is_get_without_the_body)
     rest_expect(rest_request(&rest, "HEAD", "/leader", NULL, nothing()), 200);
     rest_expect(rest_get(&rest, "/kv/a"), 200); /* the connection is still in step */
 }
-END_TEST
 
-START_TEST(a_matching_etag_gets_304)
+TEST(a_matching_etag_gets_304)
 {
     static const struct {
         const char *known;
@@ -109,9 +108,8 @@ START_TEST(a_matching_etag_gets_304)
     }
     rest_expect(rest_request(&rest, "GET", "/kv/absent", "If-None-Match: *\r\n", nothing()), 404);
 }
-END_TEST
 
-START_TEST(values_round_trip_byte_for_byte)
+TEST(values_round_trip_byte_for_byte)
 {
     static const char stream[] = "Content-Type: application/octet-stream\r\n";
     char all[256];
@@ -138,9 +136,8 @@ START_TEST(values_round_trip_byte_for_byte)
     }
     free(large);
 }
-END_TEST
 
-START_TEST(a_binary_value_is_returned_in_base64)
+TEST(a_binary_value_is_returned_in_base64)
 {
     rest_expect(rest_put(&rest, "/kv/v", "{\"value_b64\":\"AP8=\"}"), 200);
     ck_assert_str_eq(rest_text(rest_get(&rest, "/kv/v"), "value_b64"), "AP8=");
@@ -151,9 +148,8 @@ START_TEST(a_binary_value_is_returned_in_base64)
     rest_expect(rest_put(&rest, "/kv/v", "{\"value\":\"a\\n\\u00e4\\\"\"}"), 200);
     ck_assert_str_eq(rest_text(rest_get(&rest, "/kv/v"), "value"), "a\n\xc3\xa4\"");
 }
-END_TEST
 
-START_TEST(raw_mode_is_selected_by_parameter_or_header)
+TEST(raw_mode_is_selected_by_parameter_or_header)
 {
     static const char accept[] = "Accept: text/html, Application/Octet-Stream;q=0.9\r\n";
     static const char text[] = "Content-Type: text/plain; charset=utf-8\r\n";
@@ -169,9 +165,8 @@ START_TEST(raw_mode_is_selected_by_parameter_or_header)
     rest_expect_error(rest_get(&rest, "/kv/absent?raw"), 404, "key_not_found", "not_applied", NULL,
                       NULL);
 }
-END_TEST
 
-START_TEST(json_is_accepted_with_any_content_type)
+TEST(json_is_accepted_with_any_content_type)
 {
     static const char *const types[] = { "", "Content-Type: application/json\r\n",
                                          "Content-Type: application/xml\r\n" };
@@ -181,9 +176,8 @@ START_TEST(json_is_accepted_with_any_content_type)
         ck_assert_str_eq(rest_text(rest_get(&rest, "/kv/a"), "value"), "1");
     }
 }
-END_TEST
 
-START_TEST(a_key_may_contain_any_bytes)
+TEST(a_key_may_contain_any_bytes)
 {
     static const struct {
         const char *path, *query, *shown;
@@ -214,9 +208,8 @@ START_TEST(a_key_may_contain_any_bytes)
         rest_expect(rest_get(&rest, rows[i].path), 404);
     }
 }
-END_TEST
 
-START_TEST(the_longest_key_has_8192_bytes)
+TEST(the_longest_key_has_8192_bytes)
 {
     char target[4 + 3 * KEY_SIZE_MAX + 2] = "/kv/";
     char *at = target + 4;
@@ -229,11 +222,10 @@ START_TEST(the_longest_key_has_8192_bytes)
     rest_expect_error(rest_put(&rest, target, "{\"value\":\"1\"}"), 413, "too_large", "not_applied",
                       "8193 bytes; at most 8192", NULL);
 }
-END_TEST
 
 /* ---- conditions */
 
-START_TEST(conditions_guard_put_and_delete)
+TEST(conditions_guard_put_and_delete)
 {
     static const char absent[] = "If-None-Match: *\r\n", any[] = "If-Match: *\r\n";
     const struct slice body = slice_text("{\"value\":\"1\"}");
@@ -259,7 +251,6 @@ START_TEST(conditions_guard_put_and_delete)
     ck_assert_double_eq(cJSON_GetObjectItem(rest_member(response, "error"), "revision")->valuedouble,
                         0);
 }
-END_TEST
 
 /* ---- lists */
 
@@ -272,7 +263,7 @@ static void put_many(const char *prefix, unsigned n)
     }
 }
 
-START_TEST(a_list_shows_keys_in_order)
+TEST(a_list_shows_keys_in_order)
 {
     rest_put(&rest, "/kv/b", "{\"value\":\"2\"}");
     rest_put(&rest, "/kv/app/x", "{\"value\":\"1\"}");
@@ -295,7 +286,6 @@ START_TEST(a_list_shows_keys_in_order)
     ck_assert_double_eq(rest_number(rest_get(&rest, "/kv?prefix="), "count"), 3);
     ck_assert_str_eq(rest_header(rest_get(&rest, "/kv"), "Holdfast-Consistency"), "");
 }
-END_TEST
 
 static void walk(const char *order, bool backward)
 {
@@ -325,7 +315,7 @@ static void walk(const char *order, bool backward)
     ck_assert_uint_gt(pages, 5);
 }
 
-START_TEST(pages_follow_each_other_without_gap_or_repeat)
+TEST(pages_follow_each_other_without_gap_or_repeat)
 {
     put_many("k", 50);
     put_many("l", 2);
@@ -334,9 +324,8 @@ START_TEST(pages_follow_each_other_without_gap_or_repeat)
     walk("&order=asc", false);
     walk("&order=desc", true);
 }
-END_TEST
 
-START_TEST(a_cursor_of_another_list_is_refused)
+TEST(a_cursor_of_another_list_is_refused)
 {
     char target[1024];
     put_many("k", 3);
@@ -354,9 +343,8 @@ START_TEST(a_cursor_of_another_list_is_refused)
                       NULL);
     free(cursor);
 }
-END_TEST
 
-START_TEST(delete_by_prefix_must_be_explicit)
+TEST(delete_by_prefix_must_be_explicit)
 {
     put_many("app/", 12);
     rest_put(&rest, "/kv/b", "{\"value\":\"1\"}");
@@ -369,11 +357,10 @@ START_TEST(delete_by_prefix_must_be_explicit)
     rest_expect_body(rest_delete(&rest, "/kv?prefix=app/"), 200, "{\"deleted\":0,\"revision\":15}");
     rest_expect_body(rest_delete(&rest, "/kv?prefix="), 200, "{\"deleted\":1,\"revision\":16}");
 }
-END_TEST
 
 /* ---- batches */
 
-START_TEST(a_batch_is_applied_in_order_and_atomically)
+TEST(a_batch_is_applied_in_order_and_atomically)
 {
     rest_put(&rest, "/kv/b", "{\"value\":\"old\"}");
     rest_expect_body(
@@ -399,9 +386,8 @@ START_TEST(a_batch_is_applied_in_order_and_atomically)
         "\"revision\":3,\"create_revision\":3,\"version\":1},"
         "{\"type\":\"delete_prefix\",\"prefix\":\"a\",\"ok\":true,\"deleted\":1,\"revision\":3}]}");
 }
-END_TEST
 
-START_TEST(one_failed_condition_applies_nothing_and_is_named)
+TEST(one_failed_condition_applies_nothing_and_is_named)
 {
     rest_put(&rest, "/kv/b", "{\"value\":\"old\"}");
     const struct rest_response *response =
@@ -432,9 +418,8 @@ START_TEST(one_failed_condition_applies_nothing_and_is_named)
                           "{\"operations\":[{\"type\":\"get\",\"key\":\"n\",\"if_match\":\"*\"}]}"),
                 412);
 }
-END_TEST
 
-START_TEST(a_batch_supports_increments_and_lists)
+TEST(a_batch_supports_increments_and_lists)
 {
     const char *body = "{\"operations\":[{\"type\":\"put\",\"key\":\"a/1\",\"value\":\"x\"},"
                        "{\"type\":\"add\",\"key\":\"a/n\"},{\"type\":\"add\",\"key\":\"a/n\",\"by\":\"9223372036854775806\"},"
@@ -453,11 +438,10 @@ START_TEST(a_batch_supports_increments_and_lists)
     rest_expect_error(rest_post(&rest, "/batch", "{\"operations\":[{\"type\":\"add\",\"key\":\"a/1\"}]}"), 409, "not_an_integer",
                       "not_applied", "operation 0", NULL);
 }
-END_TEST
 
 /* ---- transactions */
 
-START_TEST(the_documented_transaction_example_works)
+TEST(the_documented_transaction_example_works)
 {
     const char *body = "{\"if\":   [{\"key\":\"lock\",\"exists\":false}, {\"key\":\"a\",\"revision\":2}, {\"key\":\"b\",\"value\":\"x\"},"
                        " {\"prefix\":\"app/\",\"revision\":{\"lte\":60}}],"
@@ -479,9 +463,8 @@ START_TEST(the_documented_transaction_example_works)
                                               "\"value_b64\":{\"gte\":\"MQ==\"},\"create_revision\":{\"eq\":2}}],\"then\":[],\"else\":[]}"),
                      200, "{\"succeeded\":true,\"revision\":4,\"results\":[]}");
 }
-END_TEST
 
-START_TEST(a_transaction_error_names_the_operation)
+TEST(a_transaction_error_names_the_operation)
 {
     rest_expect(rest_put(&rest, "/kv/a", "{\"value\":\"x\"}"), 200);
     const struct rest_response *response =
@@ -493,9 +476,8 @@ START_TEST(a_transaction_error_names_the_operation)
     ck_assert_str_eq(cJSON_GetObjectItem(error, "key")->valuestring, "a");
     rest_expect(rest_get(&rest, "/kv/b"), 404);
 }
-END_TEST
 
-START_TEST(a_batch_holds_10240_operations)
+TEST(a_batch_holds_10240_operations)
 {
     char *body = malloc(64 * BATCH_OPS_MAX), *at = body;
     at += sprintf(at, "{\"operations\":[");
@@ -511,11 +493,10 @@ START_TEST(a_batch_holds_10240_operations)
                       "more than 10240 operations", NULL);
     free(body);
 }
-END_TEST
 
 /* ---- reads and how fresh they are */
 
-START_TEST(reads_report_their_consistency)
+TEST(reads_report_their_consistency)
 {
     rest_put(&rest, "/kv/a", "{\"value\":\"1\"}");
     static const char *const words[] = { "linearizable", "lease", "stale" };
@@ -534,9 +515,8 @@ START_TEST(reads_report_their_consistency)
     rest_expect_error(response, 504, "timeout", "not_applied", "50ms", NULL);
     ck_assert(cJSON_IsTrue(cJSON_GetObjectItem(rest_member(response, "error"), "retryable")));
 }
-END_TEST
 
-START_TEST(a_read_waits_for_its_revision)
+TEST(a_read_waits_for_its_revision)
 {
     rest_begin(&rest, "GET", "/kv/a?min_revision=2&consistency=stale", NULL, nothing());
     rest_until_busy(&rest); /* parked */
@@ -552,9 +532,8 @@ START_TEST(a_read_waits_for_its_revision)
     rest.fd = other;
     rest_until_idle(&rest);
 }
-END_TEST
 
-START_TEST(a_write_that_is_not_durable_in_time_has_an_unknown_outcome)
+TEST(a_write_that_is_not_durable_in_time_has_an_unknown_outcome)
 {
     const struct rest_response *response;
     for (int tries = 0;; tries++) {
@@ -573,11 +552,10 @@ START_TEST(a_write_that_is_not_durable_in_time_has_an_unknown_outcome)
     rest_until(&rest, leads, one);
     rest_expect(rest_get(&rest, "/kv/a"), 200); /* it was applied after all */
 }
-END_TEST
 
 /* ---- the node */
 
-START_TEST(every_response_has_the_common_headers)
+TEST(every_response_has_the_common_headers)
 {
     static const char *const targets[] = { "/kv/absent", "/kv",     "/status",
                                            "/nowhere",   "/health", "/kv/a?nonsense=1",
@@ -595,9 +573,8 @@ START_TEST(every_response_has_the_common_headers)
         ck_assert_str_eq(rest_header(response, "Holdfast-Revision"), "1");
     }
 }
-END_TEST
 
-START_TEST(status_describes_this_node)
+TEST(status_describes_this_node)
 {
     const struct rest_response *response = rest_get(&rest, "/status");
     char id[17];
@@ -620,9 +597,8 @@ START_TEST(status_describes_this_node)
     ck_assert(cJSON_IsNull(rest_member(response, "snapshot_fetch")));
     ck_assert_int_eq(cJSON_GetArraySize(rest_member(response, "alarms")), 0);
 }
-END_TEST
 
-START_TEST(cluster_info_lists_all_members)
+TEST(cluster_info_lists_all_members)
 {
     const struct rest_response *response = rest_get(&rest, "/cluster/info");
     rest_expect(response, 200);
@@ -639,7 +615,6 @@ START_TEST(cluster_info_lists_all_members)
     ck_assert_double_eq(cJSON_GetObjectItem(member, "last_contact_ms")->valuedouble, 0);
     ck_assert(cJSON_IsTrue(cJSON_GetObjectItem(member, "self")));
 }
-END_TEST
 
 static double stat_of(const struct rest_response *response, const char *group, const char *sub,
                       const char *name)
@@ -650,7 +625,7 @@ static double stat_of(const struct rest_response *response, const char *group, c
     return node->valuedouble;
 }
 
-START_TEST(stats_count_requests)
+TEST(stats_count_requests)
 {
     for (unsigned i = 0; i < 3; i++)
         rest_put(&rest, "/kv/a", "{\"value\":\"1\"}");
@@ -681,9 +656,8 @@ START_TEST(stats_count_requests)
     ck_assert_double_ge(stat_of(response, "connections", "bytes_in", NULL), 100);
     ck_assert(cJSON_IsNull(rest_member(response, "network")));
 }
-END_TEST
 
-START_TEST(health_probes_are_answered)
+TEST(health_probes_are_answered)
 {
     const struct rest_response *response = rest_get(&rest, "/health");
     rest_expect_body(response, 200,
@@ -697,9 +671,8 @@ START_TEST(health_probes_are_answered)
     rest_expect(response, 200);
     ck_assert(cJSON_IsTrue(rest_member(response, "is_leader")));
 }
-END_TEST
 
-START_TEST(version_and_the_route_list_are_served)
+TEST(version_and_the_route_list_are_served)
 {
     const struct rest_response *response = rest_get(&rest, "/version");
     rest_expect(response, 200);
@@ -711,14 +684,13 @@ START_TEST(version_and_the_route_list_are_served)
     rest_expect(response, 200);
     ck_assert_int_ge(cJSON_GetArraySize(rest_member(response, "routes")), 15);
 }
-END_TEST
 
 static bool damaged(void *arg)
 {
     return one_node_corrupt(arg, "a");
 }
 
-START_TEST(a_corrupt_value_is_an_error_and_never_served)
+TEST(a_corrupt_value_is_an_error_and_never_served)
 {
     static const char body[] =
         "{\"value\":\"a value that is long enough to hold the damaged bit\"}";
@@ -728,50 +700,4 @@ START_TEST(a_corrupt_value_is_an_error_and_never_served)
     rest_expect_error(response, 500, "internal", "not_applied", NULL, NULL);
     ck_assert_ptr_null(strstr(response->body, "/tmp"));
     rest_expect(rest_get(&rest, "/livez"), 200);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("rest");
-    TCase *tcase = tcase_create("contract");
-    tcase_add_checked_fixture(tcase, set_up, tear_down);
-    tcase_set_timeout(tcase, 60);
-    tcase_add_test(tcase, a_key_is_put_read_and_deleted);
-    tcase_add_test(tcase, a_write_that_changes_nothing_adds_no_revision);
-    tcase_add_test(tcase, head_is_get_without_the_body);
-    tcase_add_test(tcase, a_matching_etag_gets_304);
-    tcase_add_test(tcase, values_round_trip_byte_for_byte);
-    tcase_add_test(tcase, a_binary_value_is_returned_in_base64);
-    tcase_add_test(tcase, raw_mode_is_selected_by_parameter_or_header);
-    tcase_add_test(tcase, json_is_accepted_with_any_content_type);
-    tcase_add_test(tcase, a_key_may_contain_any_bytes);
-    tcase_add_test(tcase, the_longest_key_has_8192_bytes);
-    tcase_add_test(tcase, conditions_guard_put_and_delete);
-    tcase_add_test(tcase, a_list_shows_keys_in_order);
-    tcase_add_test(tcase, pages_follow_each_other_without_gap_or_repeat);
-    tcase_add_test(tcase, a_cursor_of_another_list_is_refused);
-    tcase_add_test(tcase, delete_by_prefix_must_be_explicit);
-    tcase_add_test(tcase, a_batch_is_applied_in_order_and_atomically);
-    tcase_add_test(tcase, one_failed_condition_applies_nothing_and_is_named);
-    tcase_add_test(tcase, a_batch_supports_increments_and_lists);
-    tcase_add_test(tcase, the_documented_transaction_example_works);
-    tcase_add_test(tcase, a_transaction_error_names_the_operation);
-    tcase_add_test(tcase, a_batch_holds_10240_operations);
-    tcase_add_test(tcase, reads_report_their_consistency);
-    tcase_add_test(tcase, a_read_waits_for_its_revision);
-    tcase_add_test(tcase, a_write_that_is_not_durable_in_time_has_an_unknown_outcome);
-    tcase_add_test(tcase, every_response_has_the_common_headers);
-    tcase_add_test(tcase, status_describes_this_node);
-    tcase_add_test(tcase, cluster_info_lists_all_members);
-    tcase_add_test(tcase, stats_count_requests);
-    tcase_add_test(tcase, health_probes_are_answered);
-    tcase_add_test(tcase, version_and_the_route_list_are_served);
-    tcase_add_test(tcase, a_corrupt_value_is_an_error_and_never_served);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -2,8 +2,8 @@
  * applied, the server still serving. */
 #include "tests/node/one_node.h"
 #include "tests/support/secure_socket.h"
+#include "tests/support/test.h"
 
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -44,9 +44,11 @@ static void expect_bad(const struct rest_response *response, const char *message
     ck_assert(cJSON_IsFalse(cJSON_GetObjectItem(rest_member(response, "error"), "retryable")));
 }
 
+TEST_SETTINGS(.set_up = set_up, .tear_down = tear_down, .timeout_s = 60);
+
 /* ---- keys and values */
 
-START_TEST(an_empty_key_is_refused)
+TEST(an_empty_key_is_refused)
 {
     expect_bad(rest_put(&rest, "/kv/", "{\"value\":\"1\"}"), "key is empty; a key must have 1 to 8192");
     expect_bad(rest_get(&rest, "/kv/"), "key is empty");
@@ -56,9 +58,8 @@ START_TEST(an_empty_key_is_refused)
     rest_expect_error(rest_put(&rest, "/kv/a?key=b", "{\"value\":\"1\"}"), 400, "bad_request",
                       "not_applied", "unknown parameter \"key\"", "known parameters");
 }
-END_TEST
 
-START_TEST(a_key_of_8193_bytes_is_refused)
+TEST(a_key_of_8193_bytes_is_refused)
 {
     char target[8300] = "/kv/";
     memset(target + 4, 'k', 8193);
@@ -73,9 +74,8 @@ START_TEST(a_key_of_8193_bytes_is_refused)
     rest_expect_error(rest_get(&rest, target), 413, "too_large", "not_applied", "at most 8192",
                       NULL);
 }
-END_TEST
 
-START_TEST(a_value_over_the_limit_is_refused)
+TEST(a_value_over_the_limit_is_refused)
 {
     size_t size = REQUEST_SIZE_DEFAULT + 1;
     char *body = malloc(size + 16);
@@ -89,9 +89,8 @@ START_TEST(a_value_over_the_limit_is_refused)
                       "too_large", "not_applied", "at most 1572864", NULL);
     free(body);
 }
-END_TEST
 
-START_TEST(a_body_over_the_limit_is_refused)
+TEST(a_body_over_the_limit_is_refused)
 {
     size_t size = REQUEST_BODY_MAX(REQUEST_SIZE_DEFAULT) + 1;
     char *bytes = malloc(size + 256);
@@ -101,11 +100,10 @@ START_TEST(a_body_over_the_limit_is_refused)
                       "not_applied", "9961472", NULL);
     free(bytes);
 }
-END_TEST
 
 /* ---- bodies */
 
-START_TEST(invalid_json_is_refused)
+TEST(invalid_json_is_refused)
 {
     static const struct {
         const char *body, *message;
@@ -139,9 +137,8 @@ START_TEST(invalid_json_is_refused)
     expect_bad(rest_request(&rest, "PUT", "/kv/a", NULL, slice_of("{\"value\":\"a\0b\"}", 15)),
                "control character");
 }
-END_TEST
 
-START_TEST(the_hint_for_a_bad_put_is_a_working_command)
+TEST(the_hint_for_a_bad_put_is_a_working_command)
 {
     const struct rest_response *response = rest_put(&rest, "/kv/some%20key", "world");
     rest_expect_error(response, 400, "bad_request", "not_applied", NULL,
@@ -153,9 +150,8 @@ START_TEST(the_hint_for_a_bad_put_is_a_working_command)
     rest_expect_error(rest_put(&rest, "/kv/a", "{\"value\":\"a\\u0000\"}"), 400, "bad_request",
                       "not_applied", NULL, "value_b64");
 }
-END_TEST
 
-START_TEST(deep_nesting_and_too_many_values_are_refused)
+TEST(deep_nesting_and_too_many_values_are_refused)
 {
     size_t size = 1024 * 1024;
     char *body = malloc(size);
@@ -170,9 +166,8 @@ START_TEST(deep_nesting_and_too_many_values_are_refused)
                       "too_large", "not_applied", NULL, NULL);
     free(body);
 }
-END_TEST
 
-START_TEST(a_compressed_body_is_refused)
+TEST(a_compressed_body_is_refused)
 {
     static const char gzip[] = "Content-Encoding: gzip\r\n";
     rest_expect_error(rest_request(&rest, "PUT", "/kv/a?raw", gzip, slice_text("x")), 415,
@@ -180,9 +175,8 @@ START_TEST(a_compressed_body_is_refused)
     rest_expect_error(rest_request(&rest, "POST", "/batch", gzip, slice_text("x")), 415,
                       "unsupported_media_type", "not_applied", "Content-Encoding", NULL);
 }
-END_TEST
 
-START_TEST(an_invalid_batch_is_refused)
+TEST(an_invalid_batch_is_refused)
 {
     static const struct {
         const char *body, *message;
@@ -246,9 +240,8 @@ START_TEST(an_invalid_batch_is_refused)
     rest_expect_error(rest_post(&rest, "/batch", body), 413, "too_large", "not_applied",
                       "operation 0: the key has 8193 bytes", NULL);
 }
-END_TEST
 
-START_TEST(an_invalid_transaction_is_refused)
+TEST(an_invalid_transaction_is_refused)
 {
     static const struct {
         const char *body, *message;
@@ -283,11 +276,10 @@ START_TEST(an_invalid_transaction_is_refused)
     strcpy(body + used, "]}");
     rest_expect_error(rest_post(&rest, "/txn", body), 413, "too_large", "not_applied", "more than 10240", NULL);
 }
-END_TEST
 
 /* ---- paths, methods, parameters, headers */
 
-START_TEST(an_unknown_route_gets_404)
+TEST(an_unknown_route_gets_404)
 {
     static const struct {
         const char *target, *hint;
@@ -314,9 +306,8 @@ START_TEST(an_unknown_route_gets_404)
     memset(target + 1, 'x', 3000);
     rest_expect_error(rest_get(&rest, target), 404, "no_route", "not_applied", "xxx...\"", NULL);
 }
-END_TEST
 
-START_TEST(a_wrong_method_gets_405)
+TEST(a_wrong_method_gets_405)
 {
     static const struct {
         const char *method, *target, *allow;
@@ -339,9 +330,8 @@ START_TEST(a_wrong_method_gets_405)
         ck_assert_str_eq(rest_header(response, "Allow"), rows[i].allow);
     }
 }
-END_TEST
 
-START_TEST(invalid_parameters_are_refused)
+TEST(invalid_parameters_are_refused)
 {
     static const struct {
         const char *target, *message;
@@ -378,9 +368,8 @@ START_TEST(invalid_parameters_are_refused)
     expect_bad(rest_delete(&rest, "/kv?prefix=u&if_revision=2"), "apply to a single key");
     expect_bad(rest_post(&rest, "/batch?if_revision=2", "{}"), "unknown parameter");
 }
-END_TEST
 
-START_TEST(invalid_conditions_are_refused)
+TEST(invalid_conditions_are_refused)
 {
     static const char *const headers[] = {
         "If-Match: 58\r\n",           "If-Match: \"x\"\r\n",
@@ -399,9 +388,8 @@ START_TEST(invalid_conditions_are_refused)
                "contradict");
     expect_bad(rest_put(&rest, "/kv/untouched?if_revision=x", "{\"value\":\"2\"}"), "a revision");
 }
-END_TEST
 
-START_TEST(malformed_http_gets_the_usual_error_object)
+TEST(malformed_http_gets_the_usual_error_object)
 {
     static const struct {
         const char *bytes;
@@ -427,34 +415,4 @@ START_TEST(malformed_http_gets_the_usual_error_object)
     rest_expect_error(rest_raw(&rest, slice_text(target)), 414, "uri_too_long", "not_applied", NULL,
                       NULL);
     free(target);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("rest_bad");
-    TCase *tcase = tcase_create("bad input");
-    tcase_add_checked_fixture(tcase, set_up, tear_down);
-    tcase_set_timeout(tcase, 60);
-    tcase_add_test(tcase, an_empty_key_is_refused);
-    tcase_add_test(tcase, a_key_of_8193_bytes_is_refused);
-    tcase_add_test(tcase, a_value_over_the_limit_is_refused);
-    tcase_add_test(tcase, a_body_over_the_limit_is_refused);
-    tcase_add_test(tcase, invalid_json_is_refused);
-    tcase_add_test(tcase, the_hint_for_a_bad_put_is_a_working_command);
-    tcase_add_test(tcase, deep_nesting_and_too_many_values_are_refused);
-    tcase_add_test(tcase, a_compressed_body_is_refused);
-    tcase_add_test(tcase, an_invalid_batch_is_refused);
-    tcase_add_test(tcase, an_invalid_transaction_is_refused);
-    tcase_add_test(tcase, an_unknown_route_gets_404);
-    tcase_add_test(tcase, a_wrong_method_gets_405);
-    tcase_add_test(tcase, invalid_parameters_are_refused);
-    tcase_add_test(tcase, invalid_conditions_are_refused);
-    tcase_add_test(tcase, malformed_http_gets_the_usual_error_object);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -3,10 +3,10 @@
 #include "tests/api/fake_node.h"
 #include "tests/api/rest_fixture.h"
 #include "tests/support/secure_socket.h"
+#include "tests/support/test.h"
 
 #include <holdfast/clock.h>
 
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/socket.h>
@@ -61,9 +61,11 @@ static bool retryable(const struct rest_response *response)
     return cJSON_IsTrue(cJSON_GetObjectItem(rest_member(response, "error"), "retryable"));
 }
 
+TEST_SETTINGS(.set_up = set_up, .tear_down = tear_down);
+
 /* ---- outcomes */
 
-START_TEST(each_outcome_of_a_write_is_reported_correctly)
+TEST(each_outcome_of_a_write_is_reported_correctly)
 {
     static const struct {
         enum err err;
@@ -102,18 +104,16 @@ START_TEST(each_outcome_of_a_write_is_reported_correctly)
         }
     }
 }
-END_TEST
 
-START_TEST(a_member_change_with_unknown_outcome_hints_at_the_member_list)
+TEST(a_member_change_with_unknown_outcome_hints_at_the_member_list)
 {
     node->err = ERR_TIMEOUT;
     node->outcome = OUTCOME_UNKNOWN;
     rest_expect_error(rest_delete(&rest, "/cluster/members/node3"), 504, "timeout", "unknown", NULL,
                       "GET /cluster/members");
 }
-END_TEST
 
-START_TEST(each_error_of_a_read_is_reported)
+TEST(each_error_of_a_read_is_reported)
 {
     static const struct {
         enum err err;
@@ -141,9 +141,8 @@ START_TEST(each_error_of_a_read_is_reported)
         }
     }
 }
-END_TEST
 
-START_TEST(a_state_machine_error_names_the_operation)
+TEST(a_state_machine_error_names_the_operation)
 {
     struct command_result result = { .err = ERR_TOO_LARGE, .revision = 58, .failed_op = 1 };
     node->err = ERR_TOO_LARGE;
@@ -160,7 +159,6 @@ START_TEST(a_state_machine_error_names_the_operation)
     rest_expect_error(rest_delete(&rest, "/kv?prefix=a"), 413, "too_large", "not_applied", NULL,
                       NULL);
 }
-END_TEST
 
 static void time_out(void)
 {
@@ -176,7 +174,7 @@ static bool submitted(void *arg)
     return node->n_kept == 1;
 }
 
-START_TEST(every_request_has_a_deadline)
+TEST(every_request_has_a_deadline)
 {
     static const struct {
         const char *target;
@@ -198,9 +196,8 @@ START_TEST(every_request_has_a_deadline)
         time_out();
     }
 }
-END_TEST
 
-START_TEST(request_options_reach_the_node)
+TEST(request_options_reach_the_node)
 {
     node->keep = true;
     rest_begin(&rest, "GET", "/kv/a?consistency=stale&max_stale=250ms&min_revision=12", NULL,
@@ -228,9 +225,8 @@ START_TEST(request_options_reach_the_node)
               slice_equal(ops[0].value, slice_text("1")));
     time_out();
 }
-END_TEST
 
-START_TEST(a_bad_request_never_reaches_the_node)
+TEST(a_bad_request_never_reaches_the_node)
 {
     rest_expect(rest_put(&rest, "/kv/a", "nonsense"), 400);
     rest_expect(rest_get(&rest, "/kv/a?consistency=x"), 400);
@@ -239,7 +235,6 @@ START_TEST(a_bad_request_never_reaches_the_node)
         rest_post(&rest, "/batch", "{\"operations\":[{\"type\":\"get\",\"key\":\"a\"},{}]}"), 400);
     ck_assert_uint_eq(node->n_submitted, 0);
 }
-END_TEST
 
 /* ---- redirects */
 
@@ -249,7 +244,7 @@ static void expect_redirect(const struct rest_response *response, const char *lo
     ck_assert_str_eq(rest_header(response, "Location"), secure_text(location));
 }
 
-START_TEST(a_follower_redirects_if_asked)
+TEST(a_follower_redirects_if_asked)
 {
     expect_redirect(rest_put(&rest, "/kv/a%20b?redirect", put_body),
                     "http://10.0.0.2:8001/kv/a%20b");
@@ -270,24 +265,8 @@ START_TEST(a_follower_redirects_if_asked)
     rest_expect(rest_get(&rest, "/kv/a?redirect=0"), 503);
     ck_assert_uint_eq(node->n_submitted, 2);
 }
-END_TEST
 
-START_TEST(redirect_mode_redirects_by_default)
-{
-    expect_redirect(rest_put(&rest, "/kv/a", put_body), "http://10.0.0.2:8001/kv/a");
-    expect_redirect(rest_get(&rest, "/kv/a"), "http://10.0.0.2:8001/kv/a");
-    node->err = ERR_NO_LEADER;
-    node->outcome = OUTCOME_NOT_APPLIED;
-    rest_expect(rest_put(&rest, "/kv/a?redirect=0", put_body), 503);
-    ck_assert_uint_eq(node->n_submitted, 1);
-    node->err = OK; /* what asks about this node is answered by this node */
-    rest_expect(rest_get(&rest, "/health"), 200);
-    rest_expect(rest_get(&rest, "/status"), 200);
-    rest_expect(rest_get(&rest, "/cluster/info"), 200);
-}
-END_TEST
-
-START_TEST(there_is_no_redirect_on_the_leader_or_without_one)
+TEST(there_is_no_redirect_on_the_leader_or_without_one)
 {
     node->err = ERR_OVERLOADED;
     node->outcome = OUTCOME_NOT_APPLIED;
@@ -303,7 +282,6 @@ START_TEST(there_is_no_redirect_on_the_leader_or_without_one)
     ck_assert_str_eq(rest_header(response, "Holdfast-Leader"), "");
     ck_assert_uint_eq(node->n_submitted, 2);
 }
-END_TEST
 
 /* ---- the node in trouble */
 
@@ -318,7 +296,7 @@ static void expect_divergence(enum state_divergence divergence, const char *want
     ck_assert_str_eq(rest_text(response, "digest"), "0000000000000abc");
 }
 
-START_TEST(status_names_state_and_alarms)
+TEST(status_names_state_and_alarms)
 {
     static const struct {
         enum raft_role role;
@@ -346,7 +324,6 @@ START_TEST(status_names_state_and_alarms)
     ck_assert(cJSON_IsNull(rest_member(response, "leader_url")));
     ck_assert(cJSON_IsNull(rest_member(response, "leader_silence_ms")));
 }
-END_TEST
 
 static const cJSON *member_of(const struct rest_response *response, int i, const char *name)
 {
@@ -356,7 +333,7 @@ static const cJSON *member_of(const struct rest_response *response, int i, const
     return node_;
 }
 
-START_TEST(cluster_info_comes_from_the_leader)
+TEST(cluster_info_comes_from_the_leader)
 {
     static struct leader_view info;
     info.term = 7;
@@ -385,9 +362,8 @@ START_TEST(cluster_info_comes_from_the_leader)
     ck_assert(cJSON_IsTrue(member_of(response, 0, "self")) &&
               cJSON_IsFalse(member_of(response, 1, "self")));
 }
-END_TEST
 
-START_TEST(cluster_info_without_a_leader_reports_the_local_view)
+TEST(cluster_info_without_a_leader_reports_the_local_view)
 {
     node->err = ERR_NO_LEADER;
     node->status.leader = 0;
@@ -403,7 +379,6 @@ START_TEST(cluster_info_without_a_leader_reports_the_local_view)
     ck_assert(cJSON_IsNull(member_of(response, 2, "name")));
     ck_assert(cJSON_IsNull(member_of(response, 2, "http_addr")));
 }
-END_TEST
 
 /* One obstacle of each kind that the probes tell apart.  The node's own are in serving.c. */
 static const struct obstacle
@@ -418,7 +393,7 @@ static const struct obstacle
     witness = { "witness", "witness without data", "a witness", PART_NODE,
                 .etcd_check = "serializable_read", .is_permanent = true };
 
-START_TEST(health_reports_the_cause_of_failure)
+TEST(health_reports_the_cause_of_failure)
 {
     static const struct {
         enum err err;
@@ -450,9 +425,8 @@ START_TEST(health_reports_the_cause_of_failure)
         }
     }
 }
-END_TEST
 
-START_TEST(all_probes_report_the_same_obstacle)
+TEST(all_probes_report_the_same_obstacle)
 {
     static const struct {
         const struct obstacle *obstacle;
@@ -481,9 +455,8 @@ START_TEST(all_probes_report_the_same_obstacle)
         ck_assert_ptr_nonnull(strstr(rest_get(&rest, "/metrics")->body, "\nholdfast_ready 0\n"));
     }
 }
-END_TEST
 
-START_TEST(health_probes_detect_a_node_that_cannot_serve)
+TEST(health_probes_detect_a_node_that_cannot_serve)
 {
     node->status.obstacles = (struct obstacles){ 1, { &stalled } };
     rest_expect_body(rest_get(&rest, "/readyz"), 503,
@@ -496,18 +469,6 @@ START_TEST(health_probes_detect_a_node_that_cannot_serve)
     rest_expect(rest_get(&rest, "/leader"), 503);
     ck_assert(cJSON_IsFalse(rest_member(rest_get(&rest, "/leader"), "is_leader")));
 }
-END_TEST
-
-START_TEST(stats_include_network_counters)
-{
-    const struct rest_response *response = rest_get(&rest, "/stats");
-    rest_expect(response, 200);
-    const cJSON *out = cJSON_GetObjectItem(rest_member(response, "raft"), "messages_out");
-    ck_assert_double_eq(cJSON_GetObjectItemCaseSensitive(out, "append_reply")->valuedouble, 0);
-    const cJSON *network = rest_member(response, "network");
-    ck_assert_double_eq(cJSON_GetObjectItem(network, "frames_out")->valuedouble, 77);
-}
-END_TEST
 
 /* ---- shutdown */
 
@@ -517,7 +478,7 @@ static bool got_100_continue(void *arg)
     return secure_recv(*(int *)arg, line, sizeof line - 1) > 0 && strstr(line, " 100 ") != NULL;
 }
 
-START_TEST(shutdown_completes_pending_requests_and_refuses_new_ones)
+TEST(shutdown_completes_pending_requests_and_refuses_new_ones)
 {
     node->keep = true;
     rest_begin(&rest, "PUT", "/kv/a", NULL, slice_text(put_body)); /* waits in the node */
@@ -543,9 +504,8 @@ START_TEST(shutdown_completes_pending_requests_and_refuses_new_ones)
     ck_assert_str_eq(rest_header(response, "Connection"), "close");
     rest_until_idle(&rest);
 }
-END_TEST
 
-START_TEST(the_server_can_be_freed_with_requests_pending)
+TEST(the_server_can_be_freed_with_requests_pending)
 {
     node->keep = true;
     rest_begin(&rest, "PUT", "/kv/a", NULL, slice_text(put_body));
@@ -555,9 +515,8 @@ START_TEST(the_server_can_be_freed_with_requests_pending)
     node->err = ERR_SHUTTING_DOWN;
     fake_node_finish(node);
 }
-END_TEST
 
-START_TEST(a_client_may_disconnect_while_its_request_is_pending)
+TEST(a_client_may_disconnect_while_its_request_is_pending)
 {
     node->keep = true;
     static const char *const targets[] = { "/kv/a", "/kv?prefix=a", "/health", "/cluster/info" };
@@ -575,40 +534,29 @@ START_TEST(a_client_may_disconnect_while_its_request_is_pending)
     node->keep = false;
     rest_expect(rest_get(&rest, "/livez"), 200);
 }
-END_TEST
 
-int main(void)
+TEST_SETTINGS(.set_up = set_up_redirecting, .tear_down = tear_down);
+
+TEST(redirect_mode_redirects_by_default)
 {
-    Suite *suite = suite_create("answers");
-    TCase *tcase = tcase_create("answers");
-    tcase_add_checked_fixture(tcase, set_up, tear_down);
-    tcase_add_test(tcase, each_outcome_of_a_write_is_reported_correctly);
-    tcase_add_test(tcase, a_member_change_with_unknown_outcome_hints_at_the_member_list);
-    tcase_add_test(tcase, each_error_of_a_read_is_reported);
-    tcase_add_test(tcase, a_state_machine_error_names_the_operation);
-    tcase_add_test(tcase, every_request_has_a_deadline);
-    tcase_add_test(tcase, request_options_reach_the_node);
-    tcase_add_test(tcase, a_bad_request_never_reaches_the_node);
-    tcase_add_test(tcase, a_follower_redirects_if_asked);
-    tcase_add_test(tcase, there_is_no_redirect_on_the_leader_or_without_one);
-    tcase_add_test(tcase, status_names_state_and_alarms);
-    tcase_add_test(tcase, cluster_info_comes_from_the_leader);
-    tcase_add_test(tcase, cluster_info_without_a_leader_reports_the_local_view);
-    tcase_add_test(tcase, health_reports_the_cause_of_failure);
-    tcase_add_test(tcase, all_probes_report_the_same_obstacle);
-    tcase_add_test(tcase, health_probes_detect_a_node_that_cannot_serve);
-    tcase_add_test(tcase, shutdown_completes_pending_requests_and_refuses_new_ones);
-    tcase_add_test(tcase, the_server_can_be_freed_with_requests_pending);
-    tcase_add_test(tcase, a_client_may_disconnect_while_its_request_is_pending);
-    suite_add_tcase(suite, tcase);
-    tcase = tcase_create("redirecting");
-    tcase_add_checked_fixture(tcase, set_up_redirecting, tear_down);
-    tcase_add_test(tcase, redirect_mode_redirects_by_default);
-    tcase_add_test(tcase, stats_include_network_counters);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    expect_redirect(rest_put(&rest, "/kv/a", put_body), "http://10.0.0.2:8001/kv/a");
+    expect_redirect(rest_get(&rest, "/kv/a"), "http://10.0.0.2:8001/kv/a");
+    node->err = ERR_NO_LEADER;
+    node->outcome = OUTCOME_NOT_APPLIED;
+    rest_expect(rest_put(&rest, "/kv/a?redirect=0", put_body), 503);
+    ck_assert_uint_eq(node->n_submitted, 1);
+    node->err = OK; /* what asks about this node is answered by this node */
+    rest_expect(rest_get(&rest, "/health"), 200);
+    rest_expect(rest_get(&rest, "/status"), 200);
+    rest_expect(rest_get(&rest, "/cluster/info"), 200);
+}
+
+TEST(stats_include_network_counters)
+{
+    const struct rest_response *response = rest_get(&rest, "/stats");
+    rest_expect(response, 200);
+    const cJSON *out = cJSON_GetObjectItem(rest_member(response, "raft"), "messages_out");
+    ck_assert_double_eq(cJSON_GetObjectItemCaseSensitive(out, "append_reply")->valuedouble, 0);
+    const cJSON *network = rest_member(response, "network");
+    ck_assert_double_eq(cJSON_GetObjectItem(network, "frames_out")->valuedouble, 77);
 }

@@ -3,11 +3,11 @@
 #include "tests/api/fake_node.h"
 #include "tests/api/rest_fixture.h"
 #include "tests/support/secure_socket.h"
+#include "tests/support/test.h"
 
 #include <holdfast/http.h>
 #include <holdfast/limits.h>
 
-#include <check.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <sys/socket.h>
@@ -60,7 +60,15 @@ static void hang_up(void)
     rest.fd = -1;
 }
 
-START_TEST(a_snapshot_arrives_complete_with_its_headers)
+/* The program ignores SIGPIPE too. */
+static void ignore_sigpipe(void)
+{
+    signal(SIGPIPE, SIG_IGN);
+}
+
+TEST_SETTINGS(.set_up = set_up, .tear_down = tear_down, .before_all = ignore_sigpipe, .timeout_s = 60);
+
+TEST(a_snapshot_arrives_complete_with_its_headers)
 {
     for (uint32_t turn = 1; turn <= 3; turn++) {
         const struct rest_response *response = rest_get(&rest, "/snapshot");
@@ -82,9 +90,8 @@ START_TEST(a_snapshot_arrives_complete_with_its_headers)
         rest_expect(rest_get(&rest, "/livez"), 200); /* the connection goes on */
     }
 }
-END_TEST
 
-START_TEST(a_snapshot_of_one_byte_is_sent)
+TEST(a_snapshot_of_one_byte_is_sent)
 {
     node->copy.size = 1;
     rest_expect(rest_get(&rest, "/snapshot"), 200);
@@ -94,9 +101,8 @@ START_TEST(a_snapshot_of_one_byte_is_sent)
     ck_assert_uint_eq(response->body_size, PART);
     rest_until(&rest, dropped, &two);
 }
-END_TEST
 
-START_TEST(a_stalled_reader_holds_only_two_chunks_in_memory)
+TEST(a_stalled_reader_holds_only_two_chunks_in_memory)
 {
     uint32_t parts;
     begin_huge();
@@ -109,7 +115,6 @@ START_TEST(a_stalled_reader_holds_only_two_chunks_in_memory)
     } while (node->n_parts != parts);
     ck_assert_uint_eq(node->n_dropped, 0);
 }
-END_TEST
 
 static bool dropped_while_read(void *arg)
 {
@@ -121,7 +126,7 @@ static bool dropped_while_read(void *arg)
 }
 
 /* It gives way to another, or the node stops: the client sees that bytes are missing. */
-START_TEST(a_snapshot_that_ends_early_aborts_the_response)
+TEST(a_snapshot_that_ends_early_aborts_the_response)
 {
     begin_huge();
     node->err = ERR_OVERLOADED;
@@ -129,9 +134,8 @@ START_TEST(a_snapshot_that_ends_early_aborts_the_response)
     hang_up();
     rest_until_idle(&rest);
 }
-END_TEST
 
-START_TEST(a_failure_to_create_the_snapshot_is_reported)
+TEST(a_failure_to_create_the_snapshot_is_reported)
 {
     static const struct {
         enum err err;
@@ -161,10 +165,9 @@ START_TEST(a_failure_to_create_the_snapshot_is_reported)
     }
     rest_expect(rest_get(&rest, "/snapshot"), 200);
 }
-END_TEST
 
 /* If the client leaves while the snapshot is created, the snapshot is dropped. */
-START_TEST(a_client_that_disconnects_releases_the_snapshot)
+TEST(a_client_that_disconnects_releases_the_snapshot)
 {
     uint32_t one = 1;
     node->keep = true;
@@ -180,9 +183,8 @@ START_TEST(a_client_that_disconnects_releases_the_snapshot)
     rest_until(&rest, dropped, &one);
     rest_expect(rest_get(&rest, "/snapshot"), 200);
 }
-END_TEST
 
-START_TEST(shutdown_aborts_a_download)
+TEST(shutdown_aborts_a_download)
 {
     uint32_t one = 1;
     begin_huge();
@@ -190,43 +192,16 @@ START_TEST(shutdown_aborts_a_download)
     rest_until(&rest, dropped, &one);
     rest_until_idle(&rest);
 }
-END_TEST
 
-START_TEST(freeing_the_server_releases_the_snapshot)
+TEST(freeing_the_server_releases_the_snapshot)
 {
     begin_huge();
 }
-END_TEST
 
-START_TEST(other_methods_are_refused)
+TEST(other_methods_are_refused)
 {
     rest_expect_error(rest_delete(&rest, "/snapshot"), 405, "method_not_allowed", "not_applied", NULL,
                       "GET");
     rest_expect_error(rest_get(&rest, "/snapshot?limit=3"), 400, "bad_request", "not_applied", NULL,
                       NULL);
-}
-END_TEST
-
-int main(void)
-{
-    signal(SIGPIPE, SIG_IGN); /* as the program does */
-    Suite *suite = suite_create("snapshot");
-    TCase *tcase = tcase_create("snapshot");
-    tcase_set_timeout(tcase, 60);
-    tcase_add_checked_fixture(tcase, set_up, tear_down);
-    tcase_add_test(tcase, a_snapshot_arrives_complete_with_its_headers);
-    tcase_add_test(tcase, a_snapshot_of_one_byte_is_sent);
-    tcase_add_test(tcase, a_stalled_reader_holds_only_two_chunks_in_memory);
-    tcase_add_test(tcase, a_snapshot_that_ends_early_aborts_the_response);
-    tcase_add_test(tcase, a_failure_to_create_the_snapshot_is_reported);
-    tcase_add_test(tcase, a_client_that_disconnects_releases_the_snapshot);
-    tcase_add_test(tcase, shutdown_aborts_a_download);
-    tcase_add_test(tcase, freeing_the_server_releases_the_snapshot);
-    tcase_add_test(tcase, other_methods_are_refused);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

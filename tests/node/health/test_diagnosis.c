@@ -1,8 +1,7 @@
 /* test_diagnosis.c - a node is degraded only if it is much worse than a majority, for a long
  * time. */
 #include "src/node/health/diagnosis.h"
-
-#include <check.h>
+#include "tests/support/test.h"
 
 static void set_link(struct cluster_sample *all, uint32_t a, uint32_t b, uint32_t us)
 {
@@ -23,7 +22,7 @@ static struct cluster_sample alike(uint8_t n, uint32_t us)
     return all;
 }
 
-START_TEST(no_node_is_marked_degraded_if_all_are_slow)
+TEST(no_node_is_marked_degraded_if_all_are_slow)
 {
     for (uint8_t n = 1; n <= 7; n++) {
         struct cluster_sample all = alike(n, 900000);
@@ -31,9 +30,8 @@ START_TEST(no_node_is_marked_degraded_if_all_are_slow)
         ck_assert_uint_eq(diagnosis_symptoms(&all), 0);
     }
 }
-END_TEST
 
-START_TEST(disk_latency_is_compared_with_a_majority_of_voters)
+TEST(disk_latency_is_compared_with_a_majority_of_voters)
 {
     struct cluster_sample all = alike(3, 200);
     all.at[0].measured.log_write_us = 40000;
@@ -45,9 +43,8 @@ START_TEST(disk_latency_is_compared_with_a_majority_of_voters)
     all.at[1] = (struct member_sample){ .id = 2, .voter = true }; /* silent */
     ck_assert_uint_eq(diagnosis_symptoms(&all), 0);
 }
-END_TEST
 
-START_TEST(slow_links_are_blamed_on_the_node_they_share)
+TEST(slow_links_are_blamed_on_the_node_they_share)
 {
     struct cluster_sample all = alike(3, 200);
     set_link(&all, 0, 1, 80000);
@@ -61,9 +58,8 @@ START_TEST(slow_links_are_blamed_on_the_node_they_share)
     all.election_min_ms = 900; /* set for this distance */
     ck_assert_uint_eq(diagnosis_symptoms(&all), 0);
 }
-END_TEST
 
-START_TEST(a_clock_is_wrong_if_a_majority_is_ahead_of_it_or_behind_it)
+TEST(a_clock_is_wrong_if_a_majority_is_ahead_of_it_or_behind_it)
 {
     struct cluster_sample all = alike(3, 200);
     all.at[1].clock_ahead_ms = 5000;
@@ -74,9 +70,8 @@ START_TEST(a_clock_is_wrong_if_a_majority_is_ahead_of_it_or_behind_it)
     ck_assert_int_eq(diagnosis_clock_ms(&all), -5000);
     ck_assert_uint_eq(diagnosis_symptoms(&all), 1 << DEGRADED_CLOCK);
 }
-END_TEST
 
-START_TEST(degradation_begins_and_ends_only_after_repeated_checks)
+TEST(degradation_begins_and_ends_only_after_repeated_checks)
 {
     struct degradation_tracker tracker = { 0 };
     for (int look = 1; look <= 600; look++) {
@@ -90,22 +85,4 @@ START_TEST(degradation_begins_and_ends_only_after_repeated_checks)
         diagnosis_advance(&tracker, 0, 60);
     }
     ck_assert_uint_eq(tracker.degraded, 0);
-}
-END_TEST
-
-int main(void)
-{
-    TCase *tcase = tcase_create("diagnosis");
-    Suite *suite = suite_create("diagnosis");
-    tcase_add_test(tcase, no_node_is_marked_degraded_if_all_are_slow);
-    tcase_add_test(tcase, disk_latency_is_compared_with_a_majority_of_voters);
-    tcase_add_test(tcase, slow_links_are_blamed_on_the_node_they_share);
-    tcase_add_test(tcase, a_clock_is_wrong_if_a_majority_is_ahead_of_it_or_behind_it);
-    tcase_add_test(tcase, degradation_begins_and_ends_only_after_repeated_checks);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed != 0;
 }

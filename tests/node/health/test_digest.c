@@ -4,10 +4,10 @@
 #include "src/statemachine/mvcc/rows.h"
 #include "src/storage/memory/memory_disk.h"
 #include "tests/node/cluster.h"
+#include "tests/support/test.h"
 
 #include <holdfast/statemachine.h>
 
-#include <check.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -139,9 +139,11 @@ static struct cluster *with_data(uint32_t n, uint64_t seed, uint32_t *leader)
     return cluster;
 }
 
+TEST_SETTINGS(.timeout_s = 120);
+
 /* ---- tests */
 
-START_TEST(nodes_that_apply_the_same_entries_have_equal_state_digests)
+TEST(nodes_that_apply_the_same_entries_have_equal_state_digests)
 {
     uint32_t leader;
     struct cluster *cluster = with_data(3, 1, &leader);
@@ -168,9 +170,8 @@ START_TEST(nodes_that_apply_the_same_entries_have_equal_state_digests)
     }
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_diverged_follower_refuses_clients_but_still_votes)
+TEST(a_diverged_follower_refuses_clients_but_still_votes)
 {
     uint32_t leader;
     struct cluster *cluster = with_data(3, 2, &leader);
@@ -191,9 +192,8 @@ START_TEST(a_diverged_follower_refuses_clients_but_still_votes)
     refuses_clients(cluster, diverged);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(divergence_is_remembered_after_a_restart)
+TEST(divergence_is_remembered_after_a_restart)
 {
     uint32_t leader;
     struct cluster *cluster = with_data(3, 3, &leader);
@@ -212,9 +212,8 @@ START_TEST(divergence_is_remembered_after_a_restart)
     serves(cluster, must_lead(cluster));
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_diverged_leader_steps_down)
+TEST(a_diverged_leader_steps_down)
 {
     uint32_t leader;
     struct cluster *cluster = with_data(3, 4, &leader);
@@ -229,10 +228,9 @@ START_TEST(a_diverged_leader_steps_down)
     refuses_clients(cluster, leader);
     cluster_free(cluster);
 }
-END_TEST
 
 /* Without a single write, since the leader asks again. */
-START_TEST(an_idle_cluster_detects_divergence)
+TEST(an_idle_cluster_detects_divergence)
 {
     uint32_t leader;
     struct cluster *cluster = with_data(3, 5, &leader);
@@ -243,9 +241,8 @@ START_TEST(an_idle_cluster_detects_divergence)
     serves(cluster, leader);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_lagging_follower_is_checked_once_it_catches_up)
+TEST(a_lagging_follower_is_checked_once_it_catches_up)
 {
     uint32_t leader;
     struct cluster *cluster = with_data(3, 6, &leader);
@@ -262,7 +259,6 @@ START_TEST(a_lagging_follower_is_checked_once_it_catches_up)
     serves(cluster, leader);
     cluster_free(cluster);
 }
-END_TEST
 
 static void two_copies_differ(uint32_t n)
 {
@@ -287,17 +283,16 @@ static void two_copies_differ(uint32_t n)
     cluster_free(cluster);
 }
 
-START_TEST(neither_of_two_nodes_serves_if_their_state_digests_differ)
+TEST(neither_of_two_nodes_serves_if_their_state_digests_differ)
 {
     two_copies_differ(2);
     witnesses = 1 << 2; /* it has no digest, and so breaks no tie */
     two_copies_differ(3);
     witnesses = 0;
 }
-END_TEST
 
 /* Two of three differ, the third is down: no node serves until a digest has a majority. */
-START_TEST(a_restarted_member_decides_which_state_digest_has_a_majority)
+TEST(a_restarted_member_decides_which_state_digest_has_a_majority)
 {
     for (uint32_t variant = 0; variant < 2; variant++) {
         uint32_t leader;
@@ -326,7 +321,6 @@ START_TEST(a_restarted_member_decides_which_state_digest_has_a_majority)
         cluster_free(cluster);
     }
 }
-END_TEST
 
 static bool asks_for_the_last(struct cluster *cluster, void *arg)
 {
@@ -334,7 +328,7 @@ static bool asks_for_the_last(struct cluster *cluster, void *arg)
     return digest_asked(node) == raft_last_index(node->raft);
 }
 
-START_TEST(a_write_in_flight_on_a_diverged_node_has_an_unknown_outcome)
+TEST(a_write_in_flight_on_a_diverged_node_has_an_unknown_outcome)
 {
     uint32_t leader;
     struct cluster *cluster = with_data(3, 12, &leader);
@@ -353,31 +347,4 @@ START_TEST(a_write_in_flight_on_a_diverged_node_has_an_unknown_outcome)
     ck_assert_int_eq(write.err, ERR_STATE_DIFFERS);
     ck_assert_int_eq(write.outcome, OUTCOME_UNKNOWN);
     cluster_free(cluster);
-}
-END_TEST
-
-int main(void)
-{
-    const TTest *const tests[] = {
-        nodes_that_apply_the_same_entries_have_equal_state_digests,
-        a_diverged_follower_refuses_clients_but_still_votes,
-        divergence_is_remembered_after_a_restart,
-        a_diverged_leader_steps_down,
-        an_idle_cluster_detects_divergence,
-        a_lagging_follower_is_checked_once_it_catches_up,
-        neither_of_two_nodes_serves_if_their_state_digests_differ,
-        a_restarted_member_decides_which_state_digest_has_a_majority,
-        a_write_in_flight_on_a_diverged_node_has_an_unknown_outcome,
-    };
-    Suite *suite = suite_create("digests of nodes");
-    TCase *tcase = tcase_create("digests");
-    tcase_set_timeout(tcase, 120);
-    for (size_t i = 0; i < sizeof tests / sizeof tests[0]; i++)
-        tcase_add_test(tcase, tests[i]);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -1,8 +1,8 @@
 /* test_latency.c - slow disks, long distances and hung disks, with the default timeouts;
  * several nodes in one process. */
 #include "tests/node/cluster.h"
+#include "tests/support/test.h"
 
-#include <check.h>
 #include <stdlib.h>
 
 enum { TOLERATED_MS = 900, HUNG_MS = 10000, LONG_MS = 120000 };
@@ -53,7 +53,9 @@ static void release_and_free(struct cluster *cluster, uint32_t n, struct client_
     cluster_free(cluster);
 }
 
-START_TEST(a_slow_machine_serves_in_one_term_and_fails_over)
+TEST_SETTINGS(.timeout_s = 60);
+
+LOOP_TEST(a_slow_machine_serves_in_one_term_and_fails_over, 0, sizeof machines / sizeof machines[0])
 {
     uint32_t n = machines[_i].n;
     struct cluster *cluster = start(n, machines[_i].write_ms, machines[_i].one_way_ms);
@@ -78,9 +80,8 @@ START_TEST(a_slow_machine_serves_in_one_term_and_fails_over)
     }
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_hiccup_is_tolerated_and_a_hung_disk_is_not)
+TEST(a_hiccup_is_tolerated_and_a_hung_disk_is_not)
 {
     struct cluster *cluster = start(3, 1, 1);
     uint32_t leader = (uint32_t)cluster_leader(cluster);
@@ -92,9 +93,8 @@ START_TEST(a_hiccup_is_tolerated_and_a_hung_disk_is_not)
     ck_assert(status_of(cluster, leader).disk_stalled);
     release_and_free(cluster, 3, &op);
 }
-END_TEST
 
-START_TEST(a_hung_disk_is_compared_with_the_slow_ones)
+TEST(a_hung_disk_is_compared_with_the_slow_ones)
 {
     struct cluster *cluster = start(3, 1000, 1);
     uint32_t leader = (uint32_t)cluster_leader(cluster);
@@ -108,10 +108,9 @@ START_TEST(a_hung_disk_is_compared_with_the_slow_ones)
     must_put(cluster, (leader + 1) % 3, LONG_MS);
     release_and_free(cluster, 3, &op);
 }
-END_TEST
 
 /* Its write cannot commit: it is the only voter, or it has only one sound follower. */
-START_TEST(a_hung_leader_raises_the_alarm_and_stays_if_no_other_can_be_elected)
+LOOP_TEST(a_hung_leader_raises_the_alarm_and_stays_if_no_other_can_be_elected, 0, 2)
 {
     uint32_t n = _i == 0 ? 1 : 3;
     struct cluster *cluster = start(n, 1, 1);
@@ -131,9 +130,8 @@ START_TEST(a_hung_leader_raises_the_alarm_and_stays_if_no_other_can_be_elected)
     ck_assert_int_eq(read.err, OK);
     release_and_free(cluster, n, &op);
 }
-END_TEST
 
-START_TEST(one_hung_follower_stretches_no_deadline)
+TEST(one_hung_follower_stretches_no_deadline)
 {
     struct cluster *cluster = start(3, 1, 1);
     uint32_t leader = (uint32_t)cluster_leader(cluster);
@@ -143,7 +141,6 @@ START_TEST(one_hung_follower_stretches_no_deadline)
     ck_assert_uint_lt(node_request_timeout_ms(cluster_node(cluster, leader)), 100);
     cluster_free(cluster);
 }
-END_TEST
 
 /* ---- files that are not in memory */
 
@@ -170,7 +167,7 @@ static const struct {
     { FOLLOWER_BITS, FOLLOWER_BITS, COLD_US, 10, 2400, false },
 };
 
-START_TEST(a_node_that_has_waited_for_pages_may_fall_silent_for_longer)
+LOOP_TEST(a_node_that_has_waited_for_pages_may_fall_silent_for_longer, 0, sizeof pauses / sizeof pauses[0])
 {
     struct cluster *cluster = start(3, 1, 1);
     uint32_t leader = (uint32_t)cluster_leader(cluster);
@@ -187,9 +184,8 @@ START_TEST(a_node_that_has_waited_for_pages_may_fall_silent_for_longer)
     ck_assert_int_eq(status_of(cluster, leader).term == term, pauses[_i].stays);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_crashed_leader_is_not_waited_for)
+TEST(a_crashed_leader_is_not_waited_for)
 {
     struct cluster *cluster = start(3, 1, 1);
     uint32_t leader = (uint32_t)cluster_leader(cluster);
@@ -205,9 +201,8 @@ START_TEST(a_crashed_leader_is_not_waited_for)
     ck_assert_int_ge(cluster_leader(cluster), 0);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_leader_that_has_given_up_for_its_disk_is_not_waited_for)
+TEST(a_leader_that_has_given_up_for_its_disk_is_not_waited_for)
 {
     struct cluster *cluster = start(3, 1, 1);
     uint32_t leader = (uint32_t)cluster_leader(cluster);
@@ -217,9 +212,8 @@ START_TEST(a_leader_that_has_given_up_for_its_disk_is_not_waited_for)
     ck_assert(cluster_leader(cluster) >= 0 && cluster_leader(cluster) != (int)leader);
     release_and_free(cluster, 3, &op);
 }
-END_TEST
 
-START_TEST(a_leader_whose_state_exceeds_its_memory_may_always_wait_for_the_disk)
+TEST(a_leader_whose_state_exceeds_its_memory_may_always_wait_for_the_disk)
 {
     struct cluster *cluster = start(3, 1, 1);
     uint32_t leader = (uint32_t)cluster_leader(cluster);
@@ -235,9 +229,8 @@ START_TEST(a_leader_whose_state_exceeds_its_memory_may_always_wait_for_the_disk)
     ck_assert(cluster_leader(cluster) >= 0 && cluster_leader(cluster) != (int)leader);
     release_and_free(cluster, 3, &op);
 }
-END_TEST
 
-START_TEST(a_state_that_exceeds_memory_delays_a_failover_by_less_than_a_second)
+TEST(a_state_that_exceeds_memory_delays_a_failover_by_less_than_a_second)
 {
     struct cluster *cluster = start(3, 1, 1);
     uint32_t leader = (uint32_t)cluster_leader(cluster);
@@ -250,7 +243,6 @@ START_TEST(a_state_that_exceeds_memory_delays_a_failover_by_less_than_a_second)
               status_of(cluster, (leader + 2) % 3).role == RAFT_LEADER);
     cluster_free(cluster);
 }
-END_TEST
 
 /* Each record of this log takes a millisecond. */
 static struct {
@@ -276,7 +268,7 @@ static enum err read_cold(struct log_store *store, raft_index first, log_read_fn
     return cold_log.warm->read(store, first, on_cold_record, arg);
 }
 
-START_TEST(a_cold_log_is_applied_and_sent_in_small_pieces)
+TEST(a_cold_log_is_applied_and_sent_in_small_pieces)
 {
     static struct log_store_ops ops;
     struct cluster *cluster = start(3, 1, 1);
@@ -299,32 +291,4 @@ START_TEST(a_cold_log_is_applied_and_sent_in_small_pieces)
     ck_assert_uint_ge(cold_log.most, 10);
     ck_assert_uint_le(cold_log.most, 12);
     cluster_free(cluster);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("latency");
-    TCase *one = tcase_create("all");
-    tcase_set_timeout(one, 60);
-    tcase_add_loop_test(one, a_slow_machine_serves_in_one_term_and_fails_over, 0,
-                        sizeof machines / sizeof machines[0]);
-    tcase_add_test(one, a_hiccup_is_tolerated_and_a_hung_disk_is_not);
-    tcase_add_test(one, a_hung_disk_is_compared_with_the_slow_ones);
-    tcase_add_loop_test(one, a_hung_leader_raises_the_alarm_and_stays_if_no_other_can_be_elected, 0,
-                        2);
-    tcase_add_test(one, one_hung_follower_stretches_no_deadline);
-    tcase_add_loop_test(one, a_node_that_has_waited_for_pages_may_fall_silent_for_longer, 0,
-                        sizeof pauses / sizeof pauses[0]);
-    tcase_add_test(one, a_crashed_leader_is_not_waited_for);
-    tcase_add_test(one, a_state_that_exceeds_memory_delays_a_failover_by_less_than_a_second);
-    tcase_add_test(one, a_leader_whose_state_exceeds_its_memory_may_always_wait_for_the_disk);
-    tcase_add_test(one, a_leader_that_has_given_up_for_its_disk_is_not_waited_for);
-    tcase_add_test(one, a_cold_log_is_applied_and_sent_in_small_pieces);
-    suite_add_tcase(suite, one);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -2,6 +2,7 @@
 #include "src/node/node_private.h"
 #include "tests/node/cluster.h"
 #include "tests/raft/raft_fixture.h"
+#include "tests/support/test.h"
 
 #include <holdfast/log.h>
 
@@ -50,7 +51,9 @@ static void transfer(raft_id to)
     ck_assert_int_eq(op.err, OK);
 }
 
-START_TEST(a_higher_priority_takes_over_after_ten_seconds_and_an_equal_one_never)
+TEST_SETTINGS(.before_all = test_log_errors_only);
+
+TEST(a_higher_priority_takes_over_after_ten_seconds_and_an_equal_one_never)
 {
     set_up(1, 5, 1);
     raft_term term = cluster_node(cluster, a)->term;
@@ -61,9 +64,8 @@ START_TEST(a_higher_priority_takes_over_after_ten_seconds_and_an_equal_one_never
     ck_assert_uint_eq(cluster_node(cluster, b)->term, term + 1);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_node_that_keeps_failing_does_not_take_over)
+TEST(a_node_that_keeps_failing_does_not_take_over)
 {
     set_up(1, 5, 1);
     for (int i = 0; i < 4; i++) {
@@ -73,9 +75,8 @@ START_TEST(a_node_that_keeps_failing_does_not_take_over)
     ck_assert_uint_eq(leader_after(13000), b);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(with_priority_0_a_node_leads_only_until_another_can)
+TEST(with_priority_0_a_node_leads_only_until_another_can)
 {
     set_up(0, 0, 0);
     ck_assert_uint_eq(leader_after(2000), a);
@@ -85,9 +86,8 @@ START_TEST(with_priority_0_a_node_leads_only_until_another_can)
     ck_assert_uint_lt(leader_after(2000), 3);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_stopping_leader_chooses_the_highest_priority)
+TEST(a_stopping_leader_chooses_the_highest_priority)
 {
     for (uint8_t of_b = 1; of_b <= 3; of_b += 2) {
         set_up(9, of_b, 2);
@@ -97,9 +97,8 @@ START_TEST(a_stopping_leader_chooses_the_highest_priority)
         cluster_free(cluster);
     }
 }
-END_TEST
 
-START_TEST(a_transfer_overrides_the_priorities_until_that_node_loses_the_leadership)
+TEST(a_transfer_overrides_the_priorities_until_that_node_loses_the_leadership)
 {
     set_up(1, 0, 5);
     transfer(cluster_id(cluster, a));
@@ -110,7 +109,6 @@ START_TEST(a_transfer_overrides_the_priorities_until_that_node_loses_the_leaders
     ck_assert_uint_eq(leader_after(15000), c);
     cluster_free(cluster);
 }
-END_TEST
 
 static void link_b_to_followers(bool up)
 {
@@ -120,7 +118,7 @@ static void link_b_to_followers(bool up)
     }
 }
 
-START_TEST(a_node_takes_over_only_when_it_reaches_a_majority)
+TEST(a_node_takes_over_only_when_it_reaches_a_majority)
 {
     set_up_nodes(5, 2, 5, 1);
     raft_term term = cluster_node(cluster, a)->term;
@@ -131,9 +129,8 @@ START_TEST(a_node_takes_over_only_when_it_reaches_a_majority)
     ck_assert_uint_eq(leader_after(5000), b);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_stopping_leader_prefers_a_node_that_reaches_a_majority)
+TEST(a_stopping_leader_prefers_a_node_that_reaches_a_majority)
 {
     set_up_nodes(5, 9, 5, 2);
     link_b_to_followers(false);
@@ -141,20 +138,4 @@ START_TEST(a_stopping_leader_prefers_a_node_that_reaches_a_majority)
     node_stop(cluster_node(cluster, a), 5000);
     ck_assert_uint_eq(leader_after(100), c);
     cluster_free(cluster);
-}
-END_TEST
-
-int main(void)
-{
-    const struct TTest *const tests[] = {
-        a_higher_priority_takes_over_after_ten_seconds_and_an_equal_one_never,
-        a_node_that_keeps_failing_does_not_take_over,
-        with_priority_0_a_node_leads_only_until_another_can,
-        a_stopping_leader_chooses_the_highest_priority,
-        a_node_takes_over_only_when_it_reaches_a_majority,
-        a_stopping_leader_prefers_a_node_that_reaches_a_majority,
-        a_transfer_overrides_the_priorities_until_that_node_loses_the_leadership,
-    };
-    log_set_level(LOG_LEVEL_ERROR);
-    return fixture_main("node: priorities", tests, sizeof tests / sizeof tests[0]);
 }

@@ -1,10 +1,10 @@
 /* test_serving.c - a node without an obstacle serves reads, and one that fails them has an
  * obstacle; real nodes in virtual time. */
 #include "tests/node/cluster.h"
+#include "tests/support/test.h"
 
 #include <holdfast/log.h>
 
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -64,7 +64,9 @@ static void put_large_values(uint32_t n)
     }
 }
 
-START_TEST(an_idle_node_stays_ready)
+TEST_SETTINGS(.tear_down = finish, .before_all = test_log_errors_only, .timeout_s = 60);
+
+LOOP_TEST(an_idle_node_stays_ready, 0, 2)
 {
     static const uint32_t sizes[] = { 1, 3 };
     start((struct cluster_options){ .n = sizes[_i] });
@@ -73,7 +75,6 @@ START_TEST(an_idle_node_stays_ready)
         ck_assert_str_eq(obstacle_of(follower), "");
     }
 }
-END_TEST
 
 static void restart_follower(uint64_t state_map_bytes)
 {
@@ -84,7 +85,7 @@ static void restart_follower(uint64_t state_map_bytes)
     cluster_run(cluster, NOTICE_MS);
 }
 
-START_TEST(a_follower_without_space_for_committed_writes_is_not_ready)
+TEST(a_follower_without_space_for_committed_writes_is_not_ready)
 {
     start((struct cluster_options){ .n = 3 });
     restart_follower(5 << 20);
@@ -96,10 +97,9 @@ START_TEST(a_follower_without_space_for_committed_writes_is_not_ready)
     restart_follower(1 << 30);
     expect(follower, "");
 }
-END_TEST
 
 /* No row of the table names this fault. */
-START_TEST(a_follower_that_hears_the_leader_but_cannot_answer_is_not_ready)
+TEST(a_follower_that_hears_the_leader_but_cannot_answer_is_not_ready)
 {
     start((struct cluster_options){ .n = 3 });
     cluster_link(cluster, follower, leader, false);
@@ -110,9 +110,8 @@ START_TEST(a_follower_that_hears_the_leader_but_cannot_answer_is_not_ready)
     cluster_run(cluster, 1000);
     expect(follower, "");
 }
-END_TEST
 
-START_TEST(a_follower_that_returns_from_a_partition_is_not_ready_before_it_has_caught_up)
+TEST(a_follower_that_returns_from_a_partition_is_not_ready_before_it_has_caught_up)
 {
     start((struct cluster_options){ .n = 3, .log_keep = 5, .snapshot_chunk = 4096,
                                     .snapshot_rate = 200 * 1000 });
@@ -125,24 +124,4 @@ START_TEST(a_follower_that_returns_from_a_partition_is_not_ready_before_it_has_c
     expect(follower, "lagging"); /* its snapshot takes ten seconds */
     cluster_run(cluster, 20 * 1000);
     expect(follower, "");
-}
-END_TEST
-
-int main(void)
-{
-    log_set_level(LOG_LEVEL_ERROR);
-    Suite *suite = suite_create("node serving");
-    TCase *all = tcase_create("all");
-    tcase_set_timeout(all, 60);
-    tcase_add_checked_fixture(all, NULL, finish);
-    tcase_add_loop_test(all, an_idle_node_stays_ready, 0, 2);
-    tcase_add_test(all, a_follower_without_space_for_committed_writes_is_not_ready);
-    tcase_add_test(all, a_follower_that_hears_the_leader_but_cannot_answer_is_not_ready);
-    tcase_add_test(all, a_follower_that_returns_from_a_partition_is_not_ready_before_it_has_caught_up);
-    suite_add_tcase(suite, all);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

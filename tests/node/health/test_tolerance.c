@@ -2,6 +2,7 @@
 #include "src/node/membership/configs.h"
 #include "tests/raft/raft_fixture.h"
 #include "tests/node/cluster.h"
+#include "tests/support/test.h"
 
 #include <holdfast/log.h>
 
@@ -95,7 +96,9 @@ static void check_promise(const struct scene *scene, uint8_t may_fail, unsigned 
             ck_assert_msg(survives(scene, failed), "cuts \"%s\": it stops without %#x", scene->cuts, failed);
 }
 
-START_TEST(the_figure_follows_from_members_and_links)
+TEST_SETTINGS(.before_all = test_log_errors_only);
+
+TEST(the_figure_follows_from_members_and_links)
 {
     for (const struct scene *scene = scenes; scene < scenes + sizeof scenes / sizeof *scenes; scene++) {
         unsigned needed;
@@ -109,10 +112,9 @@ START_TEST(the_figure_follows_from_members_and_links)
             ck_assert_msg(!(one & needed) || !survives(scene, one), "scene %td: %#x may fail", scene - scenes, one);
     }
 }
-END_TEST
 
 /* 1 - 2 - 3, and 4 reaches only the leader.  2 has a majority, unless 1 or 3 has a longer log. */
-START_TEST(a_candidate_cannot_count_on_a_voter_that_may_have_a_longer_log)
+TEST(a_candidate_cannot_count_on_a_voter_that_may_have_a_longer_log)
 {
     unsigned needed;
     set_up(&(struct scene){ .n = 5, .cuts = "13 14 24 34" }, 1);
@@ -124,7 +126,6 @@ START_TEST(a_candidate_cannot_count_on_a_voter_that_may_have_a_longer_log)
     ck_assert_int_eq(cluster_await_leader(cluster), -1);
     cluster_free(cluster);
 }
-END_TEST
 
 static bool is_joint(struct cluster *all, void *arg)
 {
@@ -133,7 +134,7 @@ static bool is_joint(struct cluster *all, void *arg)
 }
 
 /* 3 replaces 2, which is down: the new voters could lose one, but the old ones cannot. */
-START_TEST(a_joint_configuration_needs_both_majorities)
+TEST(a_joint_configuration_needs_both_majorities)
 {
     struct client_op op;
     unsigned needed;
@@ -150,16 +151,4 @@ START_TEST(a_joint_configuration_needs_both_majorities)
     cluster_run(cluster, SETTLE_MS);
     ck_assert_uint_eq(ask_leader(4, &needed), 1);
     cluster_free(cluster);
-}
-END_TEST
-
-int main(void)
-{
-    const struct TTest *const tests[] = {
-        the_figure_follows_from_members_and_links,
-        a_candidate_cannot_count_on_a_voter_that_may_have_a_longer_log,
-        a_joint_configuration_needs_both_majorities,
-    };
-    log_set_level(LOG_LEVEL_ERROR);
-    return fixture_main("node: tolerance", tests, sizeof tests / sizeof tests[0]);
 }

@@ -2,10 +2,10 @@
  * a clock that the test owns. */
 #include "tests/node/cluster.h"
 #include "tests/storage/memory_faults.h"
+#include "tests/support/test.h"
 
 #include <holdfast/log.h>
 
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -112,9 +112,16 @@ static void await_removal(struct cluster *cluster, uint32_t i)
     ck_assert_msg(cluster_run_until(cluster, knows_removal, &i, 20000), "node %u learns of its removal", i);
 }
 
+static void set_log_level(void)
+{
+    log_set_level(getenv("NODE_LOG") != NULL ? LOG_LEVEL_DEBUG : LOG_LEVEL_ERROR);
+}
+
+TEST_SETTINGS(.before_all = set_log_level, .timeout_s = 120);
+
 /* ---- growing and shrinking */
 
-START_TEST(a_cluster_grows_from_one_to_five_and_every_node_serves)
+TEST(a_cluster_grows_from_one_to_five_and_every_node_serves)
 {
     struct cluster *cluster = reliable_cluster(1, 1);
     must_put(cluster, 0, "a", "1");
@@ -131,9 +138,8 @@ START_TEST(a_cluster_grows_from_one_to_five_and_every_node_serves)
     must_get(cluster, (leader + 2) % 5, "a", "2");
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(all_nodes_restart_with_the_members_that_they_had)
+TEST(all_nodes_restart_with_the_members_that_they_had)
 {
     struct cluster *cluster = reliable_cluster(1, 2);
     uint32_t second = join(cluster, 0);
@@ -154,9 +160,8 @@ START_TEST(all_nodes_restart_with_the_members_that_they_had)
     }
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_permanent_learner_is_promoted_only_on_request)
+TEST(a_permanent_learner_is_promoted_only_on_request)
 {
     struct cluster *cluster = reliable_cluster(3, 3);
     uint32_t i = cluster_add_joiner(cluster, 0);
@@ -176,7 +181,6 @@ START_TEST(a_permanent_learner_is_promoted_only_on_request)
     await(cluster, i, i, true, true);
     cluster_free(cluster);
 }
-END_TEST
 
 static const char *name_at(struct cluster *cluster, uint32_t at, uint32_t i)
 {
@@ -189,7 +193,7 @@ static const char *name_at(struct cluster *cluster, uint32_t at, uint32_t i)
 }
 
 /* Else one that dies soon could not be named in the command that replaces it. */
-START_TEST(a_learner_is_promoted_only_after_it_publishes_its_name)
+TEST(a_learner_is_promoted_only_after_it_publishes_its_name)
 {
     for (uint64_t seed = 1; seed <= 20; seed++) {
         struct cluster *cluster = reliable_cluster(1, seed);
@@ -200,9 +204,8 @@ START_TEST(a_learner_is_promoted_only_after_it_publishes_its_name)
         cluster_free(cluster);
     }
 }
-END_TEST
 
-START_TEST(a_removed_node_learns_of_its_removal_and_records_it)
+TEST(a_removed_node_learns_of_its_removal_and_records_it)
 {
     struct cluster *cluster = reliable_cluster(3, 4);
     uint32_t leader = must_lead(cluster), gone = (leader + 1) % 3;
@@ -214,9 +217,8 @@ START_TEST(a_removed_node_learns_of_its_removal_and_records_it)
     must_change(cluster, leader, about(MEMBER_REMOVE, cluster, gone)); /* asked again: fine */
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_node_removed_while_down_learns_of_it_on_restart)
+TEST(a_node_removed_while_down_learns_of_it_on_restart)
 {
     struct cluster *cluster = reliable_cluster(3, 5);
     uint32_t leader = must_lead(cluster), gone = (leader + 1) % 3;
@@ -232,9 +234,8 @@ START_TEST(a_node_removed_while_down_learns_of_it_on_restart)
                   "B10: a removed node causes no election");
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_leader_that_is_removed_transfers_leadership_first)
+TEST(a_leader_that_is_removed_transfers_leadership_first)
 {
     struct cluster *cluster = reliable_cluster(3, 6);
     uint32_t leader = must_lead(cluster);
@@ -250,10 +251,9 @@ START_TEST(a_leader_that_is_removed_transfers_leadership_first)
     must_put(cluster, next, "a", "1");
     cluster_free(cluster);
 }
-END_TEST
 
 /* As a follower does when it learns of a new leader late. */
-START_TEST(a_removal_can_be_repeated_at_any_moment)
+TEST(a_removal_can_be_repeated_at_any_moment)
 {
     for (uint64_t ms = 0; ms < 100; ms++) {
         struct cluster *cluster = reliable_cluster(3, 7);
@@ -269,10 +269,9 @@ START_TEST(a_removal_can_be_repeated_at_any_moment)
         cluster_free(cluster);
     }
 }
-END_TEST
 
 /* Its clients may go on to the next node at once, with the same write. */
-START_TEST(a_removed_node_refuses_writes_as_safe_to_retry)
+TEST(a_removed_node_refuses_writes_as_safe_to_retry)
 {
     for (uint64_t seed = 1; seed <= 40; seed++) {
         struct cluster *cluster = reliable_cluster(3, seed);
@@ -291,11 +290,10 @@ START_TEST(a_removed_node_refuses_writes_as_safe_to_retry)
         cluster_free(cluster);
     }
 }
-END_TEST
 
 /* ---- replacing */
 
-START_TEST(a_dead_node_is_replaced_in_one_step)
+TEST(a_dead_node_is_replaced_in_one_step)
 {
     struct cluster *cluster = reliable_cluster(3, 7);
     uint32_t leader = must_lead(cluster), dead = (leader + 1) % 3;
@@ -320,9 +318,8 @@ START_TEST(a_dead_node_is_replaced_in_one_step)
     await_removal(cluster, dead);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_replacement_is_finished_by_the_next_leader)
+TEST(a_replacement_is_finished_by_the_next_leader)
 {
     struct cluster *cluster = reliable_cluster(3, 8);
     uint32_t leader = must_lead(cluster);
@@ -339,9 +336,8 @@ START_TEST(a_replacement_is_finished_by_the_next_leader)
     await(cluster, next, leader, false, false);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_leader_that_is_replaced_transfers_leadership)
+TEST(a_leader_that_is_replaced_transfers_leadership)
 {
     struct cluster *cluster = reliable_cluster(3, 9);
     uint32_t leader = must_lead(cluster);
@@ -354,9 +350,8 @@ START_TEST(a_leader_that_is_replaced_transfers_leadership)
     must_put(cluster, new, "a", "1");
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(all_voters_can_be_replaced_at_once)
+TEST(all_voters_can_be_replaced_at_once)
 {
     struct cluster *cluster = reliable_cluster(2, 9);
     uint32_t leader = must_lead(cluster);
@@ -375,11 +370,10 @@ START_TEST(all_voters_can_be_replaced_at_once)
     must_put(cluster, 2, "a", "1");
     cluster_free(cluster);
 }
-END_TEST
 
 /* ---- refusals */
 
-START_TEST(of_two_concurrent_changes_exactly_one_is_accepted)
+TEST(of_two_concurrent_changes_exactly_one_is_accepted)
 {
     for (uint64_t seed = 10; seed < 30; seed++) {
         struct cluster *cluster = reliable_cluster(5, seed);
@@ -402,9 +396,8 @@ START_TEST(of_two_concurrent_changes_exactly_one_is_accepted)
         cluster_free(cluster);
     }
 }
-END_TEST
 
-START_TEST(a_change_that_would_lose_the_quorum_is_refused_with_the_reason)
+TEST(a_change_that_would_lose_the_quorum_is_refused_with_the_reason)
 {
     struct cluster *cluster = reliable_cluster(3, 40);
     uint32_t leader = must_lead(cluster), dead = (leader + 1) % 3, other = (leader + 2) % 3;
@@ -419,10 +412,9 @@ START_TEST(a_change_that_would_lose_the_quorum_is_refused_with_the_reason)
     must_change(cluster, leader, about(MEMBER_REMOVE, cluster, dead)); /* the dead one may go */
     cluster_free(cluster);
 }
-END_TEST
 
 /* Three such votes, and nothing could ever be committed again. */
-START_TEST(force_cannot_promote_a_learner_that_never_connected)
+TEST(force_cannot_promote_a_learner_that_never_connected)
 {
     struct cluster *cluster = reliable_cluster(3, 43);
     uint32_t leader = must_lead(cluster);
@@ -437,9 +429,8 @@ START_TEST(force_cannot_promote_a_learner_that_never_connected)
     must_put(cluster, leader, "a", "1");
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(the_last_voter_cannot_be_removed)
+TEST(the_last_voter_cannot_be_removed)
 {
     struct cluster *cluster = reliable_cluster(1, 41);
     struct member_change wish = about(MEMBER_REMOVE, cluster, 0);
@@ -449,9 +440,8 @@ START_TEST(the_last_voter_cannot_be_removed)
     must_put(cluster, 0, "a", "1");
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_voters_address_and_a_removed_id_cannot_be_reused)
+TEST(a_voters_address_and_a_removed_id_cannot_be_reused)
 {
     struct cluster *cluster = reliable_cluster(3, 42);
     uint32_t leader = must_lead(cluster), other = (leader + 1) % 3;
@@ -467,11 +457,10 @@ START_TEST(a_voters_address_and_a_removed_id_cannot_be_reused)
     ck_assert_int_eq(change(cluster, leader, &wish, &op), ERR_BAD_REQUEST);
     cluster_free(cluster);
 }
-END_TEST
 
 /* ---- learners that never come, and those that ask again */
 
-START_TEST(a_learner_that_never_connected_is_dropped)
+TEST(a_learner_that_never_connected_is_dropped)
 {
     struct cluster *cluster = reliable_cluster(3, 43);
     uint32_t leader = must_lead(cluster);
@@ -484,9 +473,8 @@ START_TEST(a_learner_that_never_connected_is_dropped)
     await(cluster, leader, new, false, false);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_repeated_join_replaces_the_learner_at_the_same_address)
+TEST(a_repeated_join_replaces_the_learner_at_the_same_address)
 {
     struct cluster *cluster = reliable_cluster(3, 44);
     uint32_t leader = must_lead(cluster);
@@ -500,7 +488,6 @@ START_TEST(a_repeated_join_replaces_the_learner_at_the_same_address)
     await(cluster, leader, (leader + 1) % 3, false, false);
     cluster_free(cluster);
 }
-END_TEST
 
 static bool lists(struct cluster *cluster, uint32_t at, raft_id id)
 {
@@ -511,7 +498,7 @@ static bool lists(struct cluster *cluster, uint32_t at, raft_id id)
     return false;
 }
 
-START_TEST(only_one_incarnation_takes_over_an_added_id)
+TEST(only_one_incarnation_takes_over_an_added_id)
 {
     struct cluster *cluster = reliable_cluster(3, 46);
     uint32_t leader = must_lead(cluster), follower = (leader + 1) % 3;
@@ -529,11 +516,10 @@ START_TEST(only_one_incarnation_takes_over_an_added_id)
     ck_assert(lists(cluster, leader, 92) && !lists(cluster, leader, 90));
     cluster_free(cluster);
 }
-END_TEST
 
 /* The last one's place is reserved first, so the leader checks it before the learner that it
  * replaces. */
-START_TEST(a_learner_that_replaces_a_learner_takes_over_its_plan)
+TEST(a_learner_that_replaces_a_learner_takes_over_its_plan)
 {
     for (int late = 0; late < 3; late++) { /* neither, the first, the last */
         struct cluster *cluster = reliable_cluster(3, 47);
@@ -565,9 +551,8 @@ START_TEST(a_learner_that_replaces_a_learner_takes_over_its_plan)
         cluster_free(cluster);
     }
 }
-END_TEST
 
-START_TEST(a_new_member_of_a_busy_cluster_costs_one_copy_of_the_state)
+TEST(a_new_member_of_a_busy_cluster_costs_one_copy_of_the_state)
 {
     struct cluster *cluster = cluster_new(&(struct cluster_options){
         .n = 3, .seed = 12, .delay_min_ms = 1, .delay_max_ms = 2, .disk_min_ms = 1,
@@ -585,9 +570,8 @@ START_TEST(a_new_member_of_a_busy_cluster_costs_one_copy_of_the_state)
     ck_assert_uint_eq(stats.snapshot_copies, 1);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_learner_that_lost_its_disk_can_rejoin_immediately)
+TEST(a_learner_that_lost_its_disk_can_rejoin_immediately)
 {
     struct cluster *cluster = reliable_cluster(3, 45);
     uint32_t leader = must_lead(cluster);
@@ -604,11 +588,10 @@ START_TEST(a_learner_that_lost_its_disk_can_rejoin_immediately)
     ck_assert_msg(change(cluster, leader, &again, &op) == OK, "%s", op.why);
     cluster_free(cluster);
 }
-END_TEST
 
 /* ---- addresses and leadership */
 
-START_TEST(a_member_can_restart_at_a_new_address)
+TEST(a_member_can_restart_at_a_new_address)
 {
     struct cluster *cluster = reliable_cluster(3, 45);
     uint32_t moved = (must_lead(cluster) + 1) % 3;
@@ -623,9 +606,8 @@ START_TEST(a_member_can_restart_at_a_new_address)
     }
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(leadership_is_transferred_to_the_requested_member)
+TEST(leadership_is_transferred_to_the_requested_member)
 {
     struct cluster *cluster = reliable_cluster(3, 46);
     for (int round = 0; round < 6; round++) {
@@ -640,49 +622,4 @@ START_TEST(leadership_is_transferred_to_the_requested_member)
             ck_assert_uint_eq(must_lead(cluster), to);
     }
     cluster_free(cluster);
-}
-END_TEST
-
-int main(void)
-{
-    const TTest *const tests[] = {
-        a_cluster_grows_from_one_to_five_and_every_node_serves,
-        all_nodes_restart_with_the_members_that_they_had,
-        a_permanent_learner_is_promoted_only_on_request,
-        force_cannot_promote_a_learner_that_never_connected,
-        a_learner_is_promoted_only_after_it_publishes_its_name,
-        a_removed_node_learns_of_its_removal_and_records_it,
-        a_node_removed_while_down_learns_of_it_on_restart,
-        a_leader_that_is_removed_transfers_leadership_first,
-        a_removal_can_be_repeated_at_any_moment,
-        a_removed_node_refuses_writes_as_safe_to_retry,
-        a_dead_node_is_replaced_in_one_step,
-        a_replacement_is_finished_by_the_next_leader,
-        a_leader_that_is_replaced_transfers_leadership,
-        all_voters_can_be_replaced_at_once,
-        of_two_concurrent_changes_exactly_one_is_accepted,
-        a_change_that_would_lose_the_quorum_is_refused_with_the_reason,
-        the_last_voter_cannot_be_removed,
-        a_voters_address_and_a_removed_id_cannot_be_reused,
-        a_learner_that_never_connected_is_dropped,
-        a_repeated_join_replaces_the_learner_at_the_same_address,
-        only_one_incarnation_takes_over_an_added_id,
-        a_learner_that_replaces_a_learner_takes_over_its_plan,
-        a_new_member_of_a_busy_cluster_costs_one_copy_of_the_state,
-        a_learner_that_lost_its_disk_can_rejoin_immediately,
-        a_member_can_restart_at_a_new_address,
-        leadership_is_transferred_to_the_requested_member,
-    };
-    log_set_level(getenv("NODE_LOG") != NULL ? LOG_LEVEL_DEBUG : LOG_LEVEL_ERROR);
-    Suite *suite = suite_create("members");
-    TCase *tcase = tcase_create("members");
-    tcase_set_timeout(tcase, 120);
-    for (size_t i = 0; i < sizeof tests / sizeof tests[0]; i++)
-        tcase_add_test(tcase, tests[i]);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -2,10 +2,10 @@
  * in virtual time. */
 #include "src/node/node_private.h"
 #include "tests/node/cluster.h"
+#include "tests/support/test.h"
 
 #include <holdfast/limits.h>
 
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -71,7 +71,9 @@ static struct cluster *flushed_node(void)
     return cluster;
 }
 
-START_TEST(memory_pressure_triggers_an_early_flush)
+TEST_SETTINGS(.timeout_s = 60);
+
+TEST(memory_pressure_triggers_an_early_flush)
 {
     struct cluster *cluster = flushed_node();
     uint32_t next = 0;
@@ -84,9 +86,8 @@ START_TEST(memory_pressure_triggers_an_early_flush)
     ck_assert_uint_gt(status(cluster).durable, before);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(an_idle_node_flushes_early)
+TEST(an_idle_node_flushes_early)
 {
     struct cluster *cluster = flushed_node();
     uint32_t next = 0;
@@ -96,9 +97,8 @@ START_TEST(an_idle_node_flushes_early)
     ck_assert_uint_eq(status(cluster).durable, status(cluster).applied);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(lone_small_writes_share_a_flush_and_large_ones_do_not_wait)
+TEST(lone_small_writes_share_a_flush_and_large_ones_do_not_wait)
 {
     enum { INTERVALS = 20, WRITES_PER_INTERVAL = 5, BURST = 4 };
     struct cluster *cluster = flushed_node();
@@ -119,7 +119,6 @@ START_TEST(lone_small_writes_share_a_flush_and_large_ones_do_not_wait)
     }
     cluster_free(cluster);
 }
-END_TEST
 
 /* ---- work on many keys */
 
@@ -135,7 +134,7 @@ static void ended_first(struct op *op)
     op_clear(op);
 }
 
-START_TEST(a_large_count_does_not_block_other_requests)
+TEST(a_large_count_does_not_block_other_requests)
 {
     struct cluster *cluster = flushed_node();
     uint32_t next = 0, counted = 0;
@@ -159,7 +158,6 @@ START_TEST(a_large_count_does_not_block_other_requests)
     }
     cluster_free(cluster);
 }
-END_TEST
 
 static void refused(struct op *op)
 {
@@ -169,7 +167,7 @@ static void refused(struct op *op)
     free(op);
 }
 
-START_TEST(expensive_deletes_do_not_starve_other_writes)
+TEST(expensive_deletes_do_not_starve_other_writes)
 {
     enum { DELETES = 5 };
     struct cluster *cluster = flushed_node();
@@ -188,7 +186,6 @@ START_TEST(expensive_deletes_do_not_starve_other_writes)
     ck_assert_uint_eq(status(cluster).keys, 20001);
     cluster_free(cluster);
 }
-END_TEST
 
 static const struct kv_op failing_delete[] = {
     { .type = KV_DELETE, .scope = SCOPE_PREFIX, .key = { "0", 1 } },
@@ -231,7 +228,7 @@ static struct cluster *cluster_with_expensive_deletes(uint32_t n)
     return cluster;
 }
 
-START_TEST(a_new_leader_throttles_the_expensive_writes_that_it_had_forwarded)
+TEST(a_new_leader_throttles_the_expensive_writes_that_it_had_forwarded)
 {
     struct cluster *cluster = cluster_with_expensive_deletes(100);
     transfer(cluster, 0);
@@ -241,9 +238,8 @@ START_TEST(a_new_leader_throttles_the_expensive_writes_that_it_had_forwarded)
     ck_assert_uint_eq(outcomes[ERR_CONDITION_FAILED], 100);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_stopping_leader_leaves_expensive_writes_to_its_successor)
+TEST(a_stopping_leader_leaves_expensive_writes_to_its_successor)
 {
     struct cluster *cluster = cluster_with_expensive_deletes(100);
     node_stop(cluster_node(cluster, 1), 5000);
@@ -253,9 +249,8 @@ START_TEST(a_stopping_leader_leaves_expensive_writes_to_its_successor)
     ck_assert_uint_eq(outcomes[ERR_CONDITION_FAILED], 100);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_flood_of_expensive_deletes_does_not_starve_other_writes)
+TEST(a_flood_of_expensive_deletes_does_not_starve_other_writes)
 {
     static char value[100 * 1000];
     const struct kv_op large[] = { { .type = KV_SET, .key = slice_text("k"), .value = slice_of(value, sizeof value) },
@@ -276,7 +271,6 @@ START_TEST(a_flood_of_expensive_deletes_does_not_starve_other_writes)
     ck_assert_uint_le(outcomes[ERR_CONDITION_FAILED], 3);
     cluster_free(cluster);
 }
-END_TEST
 
 static struct state_store_ops warm_store;
 
@@ -292,7 +286,7 @@ static void note_end(struct op *op)
     op->user = op;
 }
 
-START_TEST(a_cold_get_waits_for_pages_until_its_deadline_or_eight_times)
+LOOP_TEST(a_cold_get_waits_for_pages_until_its_deadline_or_eight_times, 0, 2)
 {
     struct cluster *cluster = flushed_node();
     struct node *node = cluster_node(cluster, 0);
@@ -312,9 +306,8 @@ START_TEST(a_cold_get_waits_for_pages_until_its_deadline_or_eight_times)
     op_clear(&get);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(long_programs_do_not_starve_other_writes)
+TEST(long_programs_do_not_starve_other_writes)
 {
     static struct kv_op ops[2000];
     struct cluster *cluster = flushed_node();
@@ -329,9 +322,8 @@ START_TEST(long_programs_do_not_starve_other_writes)
     ck_assert_uint_eq(applied, 5);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(comparisons_on_a_large_value_do_not_starve_other_writes)
+LOOP_TEST(comparisons_on_a_large_value_do_not_starve_other_writes, 0, 2)
 {
     static char value[600 * 1000];
     const struct kv_op set = { .type = KV_SET, .key = slice_text("k"), .value = slice_of(value, sizeof value) };
@@ -353,7 +345,6 @@ START_TEST(comparisons_on_a_large_value_do_not_starve_other_writes)
     ck_assert_uint_eq(failed, 5);
     cluster_free(cluster);
 }
-END_TEST
 
 /* How long `n` expensive deletes take.  Time passes while the node works. */
 static uint64_t expensive_deletes_ms(uint32_t n, bool others_write)
@@ -383,15 +374,14 @@ static uint64_t expensive_deletes_ms(uint32_t n, bool others_write)
     return took;
 }
 
-START_TEST(other_writes_delay_expensive_deletes_but_the_delays_do_not_add_up)
+TEST(other_writes_delay_expensive_deletes_but_the_delays_do_not_add_up)
 {
     ck_assert_uint_gt(expensive_deletes_ms(3, true), 2 * expensive_deletes_ms(3, false));
     ck_assert_uint_lt(expensive_deletes_ms(20, true), expensive_deletes_ms(20, false) + 1500);
 }
-END_TEST
 
 /* A set that is submitted behind them is not applied behind them. */
-START_TEST(gets_of_large_values_in_batches_do_not_starve_other_writes)
+TEST(gets_of_large_values_in_batches_do_not_starve_other_writes)
 {
     enum { GETS = 20, SIZE = 64 * 1024 };
     static char value[SIZE];
@@ -411,9 +401,8 @@ START_TEST(gets_of_large_values_in_batches_do_not_starve_other_writes)
         ck_assert(cluster_step(cluster, cluster_now(cluster) + 1000));
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(transactions_over_many_keys_do_not_starve_other_writes)
+TEST(transactions_over_many_keys_do_not_starve_other_writes)
 {
     enum { EACH = 5 };
     static char value[1000];
@@ -443,32 +432,4 @@ START_TEST(transactions_over_many_keys_do_not_starve_other_writes)
     while (answers < 2 * EACH)
         ck_assert(cluster_step(cluster, cluster_now(cluster) + 1000));
     cluster_free(cluster);
-}
-END_TEST
-
-int main(void)
-{
-    TCase *one = tcase_create("one");
-    tcase_set_timeout(one, 60);
-    tcase_add_test(one, memory_pressure_triggers_an_early_flush);
-    tcase_add_test(one, an_idle_node_flushes_early);
-    tcase_add_test(one, lone_small_writes_share_a_flush_and_large_ones_do_not_wait);
-    tcase_add_test(one, a_large_count_does_not_block_other_requests);
-    tcase_add_test(one, expensive_deletes_do_not_starve_other_writes);
-    tcase_add_test(one, other_writes_delay_expensive_deletes_but_the_delays_do_not_add_up);
-    tcase_add_test(one, a_new_leader_throttles_the_expensive_writes_that_it_had_forwarded);
-    tcase_add_test(one, a_stopping_leader_leaves_expensive_writes_to_its_successor);
-    tcase_add_loop_test(one, a_cold_get_waits_for_pages_until_its_deadline_or_eight_times, 0, 2);
-    tcase_add_test(one, long_programs_do_not_starve_other_writes);
-    tcase_add_test(one, a_flood_of_expensive_deletes_does_not_starve_other_writes);
-    tcase_add_loop_test(one, comparisons_on_a_large_value_do_not_starve_other_writes, 0, 2);
-    tcase_add_test(one, gets_of_large_values_in_batches_do_not_starve_other_writes);
-    tcase_add_test(one, transactions_over_many_keys_do_not_starve_other_writes);
-    Suite *suite = suite_create("node flush");
-    suite_add_tcase(suite, one);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

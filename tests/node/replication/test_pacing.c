@@ -2,8 +2,8 @@
  * interval; several nodes in one process. */
 #include "src/node/snapshot/transfer_pace.h"
 #include "tests/node/cluster.h"
+#include "tests/support/test.h"
 
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -58,7 +58,9 @@ static uint32_t follower(struct cluster *cluster, uint32_t leader, bool lingers)
     return 0;
 }
 
-START_TEST(followers_needed_for_a_commit_get_entries_immediately)
+TEST_SETTINGS(.timeout_s = 60);
+
+TEST(followers_needed_for_a_commit_get_entries_immediately)
 {
     static const struct {
         uint32_t nodes, lingering;
@@ -72,9 +74,8 @@ START_TEST(followers_needed_for_a_commit_get_entries_immediately)
         cluster_free(cluster);
     }
 }
-END_TEST
 
-START_TEST(delayed_entries_are_sent_in_batches)
+TEST(delayed_entries_are_sent_in_batches)
 {
     struct cluster *cluster = paced_cluster(3, 8);
     uint32_t leader = must_lead(cluster);
@@ -91,10 +92,9 @@ START_TEST(delayed_entries_are_sent_in_batches)
     ck_assert(read.found);
     cluster_free(cluster);
 }
-END_TEST
 
 /* The first wait is only the rest of an interval, which may be too short to show which follower is faster. */
-START_TEST(a_silent_follower_costs_at_most_two_batching_delays)
+LOOP_TEST(a_silent_follower_costs_at_most_two_batching_delays, 1, 21)
 {
     struct cluster *cluster = paced_cluster(3, (uint64_t)_i);
     uint32_t leader = must_lead(cluster);
@@ -106,9 +106,8 @@ START_TEST(a_silent_follower_costs_at_most_two_batching_delays)
     ck_assert_uint_eq(cluster_linger(cluster, leader, slow), 0);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(commits_stop_relying_on_a_follower_whose_disk_becomes_slow)
+TEST(commits_stop_relying_on_a_follower_whose_disk_becomes_slow)
 {
     struct cluster *cluster = paced_cluster(3, 10);
     uint32_t leader = must_lead(cluster);
@@ -123,9 +122,8 @@ START_TEST(commits_stop_relying_on_a_follower_whose_disk_becomes_slow)
     ck_assert_uint_eq(lingering(cluster, leader, 3), 1);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_read_on_a_delayed_follower_does_not_wait_for_the_batching_delay)
+TEST(a_read_on_a_delayed_follower_does_not_wait_for_the_batching_delay)
 {
     struct cluster *cluster = paced_cluster(3, 11);
     uint32_t leader = must_lead(cluster);
@@ -141,9 +139,8 @@ START_TEST(a_read_on_a_delayed_follower_does_not_wait_for_the_batching_delay)
     ck_assert_uint_le(cluster_now(cluster) - began, LINGER_MS / 2);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_lagging_follower_gets_entries_without_delay)
+TEST(a_lagging_follower_gets_entries_without_delay)
 {
     struct cluster *cluster = paced_cluster(3, 12);
     uint32_t leader = must_lead(cluster);
@@ -163,11 +160,10 @@ START_TEST(a_lagging_follower_gets_entries_without_delay)
     } while (status.last < own.last);
     cluster_free(cluster);
 }
-END_TEST
 
 /* It answers quickly, but has nothing to acknowledge: a commit that counted on it would wait for the
  * other one's moment each time. */
-START_TEST(commits_do_not_rely_on_a_follower_that_fetches_a_snapshot)
+TEST(commits_do_not_rely_on_a_follower_that_fetches_a_snapshot)
 {
     struct cluster *cluster = cluster_new(&(struct cluster_options){
         .n = 3, .seed = 14, .delay_min_ms = 1, .delay_max_ms = 2, .disk_min_ms = 1, .disk_max_ms = 2,
@@ -194,9 +190,8 @@ START_TEST(commits_do_not_rely_on_a_follower_that_fetches_a_snapshot)
     ck_assert_uint_gt(status.fetch_bytes, 0);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_batching_delay_of_zero_delays_no_follower)
+TEST(a_batching_delay_of_zero_delays_no_follower)
 {
     struct cluster *cluster = cluster_new(&(struct cluster_options){ .n = 3, .seed = 13, .delay_min_ms = 1,
                                                                      .delay_max_ms = 2, .disk_min_ms = 1,
@@ -206,7 +201,6 @@ START_TEST(a_batching_delay_of_zero_delays_no_follower)
     ck_assert_uint_eq(lingering(cluster, leader, 3), 0);
     cluster_free(cluster);
 }
-END_TEST
 
 enum { LINK_RATE = 32 * PACE_RATE_MIN };
 
@@ -226,7 +220,7 @@ static uint64_t transfer(struct transfer_pace *pace, uint64_t commits, uint64_t 
     return bytes / 3;
 }
 
-START_TEST(a_transfer_slows_down_only_while_it_delays_commits)
+TEST(a_transfer_slows_down_only_while_it_delays_commits)
 {
     struct transfer_pace pace = { 0 };
     transfer_pace_update(&pace, PACE_INTERVAL_US, 10, 10000, false);
@@ -236,27 +230,4 @@ START_TEST(a_transfer_slows_down_only_while_it_delays_commits)
     rate = transfer(&pace, 10, 0);
     ck_assert(rate >= PACE_RATE_MIN && rate < 2 * PACE_RATE_MIN);
     ck_assert_uint_gt(transfer(&pace, 0, 0), LINK_RATE / 10 * 9);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("pace");
-    TCase *one = tcase_create("all");
-    tcase_set_timeout(one, 60);
-    tcase_add_test(one, followers_needed_for_a_commit_get_entries_immediately);
-    tcase_add_test(one, delayed_entries_are_sent_in_batches);
-    tcase_add_loop_test(one, a_silent_follower_costs_at_most_two_batching_delays, 1, 21);
-    tcase_add_test(one, commits_stop_relying_on_a_follower_whose_disk_becomes_slow);
-    tcase_add_test(one, a_read_on_a_delayed_follower_does_not_wait_for_the_batching_delay);
-    tcase_add_test(one, a_lagging_follower_gets_entries_without_delay);
-    tcase_add_test(one, commits_do_not_rely_on_a_follower_that_fetches_a_snapshot);
-    tcase_add_test(one, a_batching_delay_of_zero_delays_no_follower);
-    tcase_add_test(one, a_transfer_slows_down_only_while_it_delays_commits);
-    suite_add_tcase(suite, one);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -1,11 +1,11 @@
 /* test_access.c - authorization on several real nodes: roles and tokens are replicated, and
  * every operation is checked against them. */
 #include "tests/node/cluster.h"
+#include "tests/support/test.h"
 
 #include <holdfast/command_auth.h>
 #include <holdfast/log.h>
 
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -174,9 +174,16 @@ static struct cluster *guarded(uint64_t seed)
     return cluster;
 }
 
+static void set_log_level(void)
+{
+    log_set_level(getenv("NODE_LOG") != NULL ? LOG_LEVEL_DEBUG : LOG_LEVEL_ERROR);
+}
+
+TEST_SETTINGS(.before_all = set_log_level, .timeout_s = 60);
+
 /* ---- tests */
 
-START_TEST(permissions_cover_every_key_that_is_read_or_written)
+TEST(permissions_cover_every_key_that_is_read_or_written)
 {
     struct cluster *cluster = guarded(1);
     for (uint32_t node = 0; node < 3; node++) {
@@ -197,9 +204,8 @@ START_TEST(permissions_cover_every_key_that_is_read_or_written)
     }
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(unauthenticated_clients_are_refused)
+TEST(unauthenticated_clients_are_refused)
 {
     struct cluster *cluster = guarded(2);
     struct credential wrong = token(WRITER), stolen = token(WRITER), misnamed = token(WRITER);
@@ -222,9 +228,8 @@ START_TEST(unauthenticated_clients_are_refused)
     }
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(the_missing_permission_is_named)
+TEST(the_missing_permission_is_named)
 {
     struct cluster *cluster = guarded(3);
     const struct kv_op ops[] = {
@@ -251,7 +256,6 @@ START_TEST(the_missing_permission_is_named)
     ck_assert_str_eq(request.why, "admin on \"backup\" and \"auth\"");
     cluster_free(cluster);
 }
-END_TEST
 
 static enum err transfer(struct cluster *cluster, struct credential credential)
 {
@@ -260,7 +264,7 @@ static enum err transfer(struct cluster *cluster, struct credential credential)
     return submit(&request);
 }
 
-START_TEST(admin_operations_need_their_permission)
+TEST(admin_operations_need_their_permission)
 {
     struct cluster *cluster = guarded(4);
     struct request copy = new_request(cluster, 0, token(ADMIN), OP_BACKUP_OPEN);
@@ -275,10 +279,9 @@ START_TEST(admin_operations_need_their_permission)
     ck_assert_int_eq(put(cluster, 0, token(READER), "other"), ERR_FORBIDDEN);
     cluster_free(cluster);
 }
-END_TEST
 
 /* A linearizable read and a write anywhere see it, at once. */
-START_TEST(a_revoked_token_is_gone_everywhere)
+TEST(a_revoked_token_is_gone_everywhere)
 {
     struct cluster *cluster = guarded(5);
     for (uint32_t node = 0; node < 3; node++)
@@ -295,10 +298,9 @@ START_TEST(a_revoked_token_is_gone_everywhere)
         ck_assert_int_eq(get(cluster, node, token(READER), "app/a"), ERR_FORBIDDEN);
     cluster_free(cluster);
 }
-END_TEST
 
 /* The node that a client turns to may not know yet what another one has acknowledged. */
-START_TEST(a_new_token_works_immediately_at_every_node)
+TEST(a_new_token_works_immediately_at_every_node)
 {
     struct cluster *cluster = guarded(6);
     for (uint64_t id = 100; id < 120; id++) {
@@ -310,10 +312,9 @@ START_TEST(a_new_token_works_immediately_at_every_node)
     }
     cluster_free(cluster);
 }
-END_TEST
 
 /* Though nobody writes, and the clocks of the followers do not matter. */
-START_TEST(a_token_expires_on_an_idle_cluster)
+TEST(a_token_expires_on_an_idle_cluster)
 {
     struct cluster *cluster = guarded(7);
     struct node_status status;
@@ -333,9 +334,8 @@ START_TEST(a_token_expires_on_an_idle_cluster)
     }
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_brief_clock_jump_expires_no_token)
+TEST(a_brief_clock_jump_expires_no_token)
 {
     struct cluster *cluster = guarded(7);
     struct node_status status;
@@ -352,10 +352,9 @@ START_TEST(a_brief_clock_jump_expires_no_token)
     ck_assert_int_eq(put(cluster, 1, token(LATE), "app/a"), ERR_UNAUTHENTICATED);
     cluster_free(cluster);
 }
-END_TEST
 
 /* How long a refusal takes would reveal when a key changes, and the store's revision. */
-START_TEST(unauthenticated_requests_are_refused_before_they_wait)
+TEST(unauthenticated_requests_are_refused_before_they_wait)
 {
     struct cluster *cluster = guarded(9);
     const struct credential anonymous[] = { token(READER), token(99), certificate("nobody") };
@@ -378,10 +377,9 @@ START_TEST(unauthenticated_requests_are_refused_before_they_wait)
     }
     cluster_free(cluster);
 }
-END_TEST
 
 /* Without a leader a node cannot know whether a token that is not known here is valid. */
-START_TEST(unauthenticated_requests_do_not_use_the_capacity_of_valid_clients)
+TEST(unauthenticated_requests_do_not_use_the_capacity_of_valid_clients)
 {
     struct cluster *cluster = guarded(10);
     struct request *anonymous = memory_grow(NULL, AUTH_RECHECKS_MAX + 1, sizeof *anonymous);
@@ -412,9 +410,8 @@ START_TEST(unauthenticated_requests_do_not_use_the_capacity_of_valid_clients)
     free(anonymous);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(roles_and_tokens_persist_and_are_listed)
+TEST(roles_and_tokens_persist_and_are_listed)
 {
     struct cluster *cluster = guarded(8);
     for (uint32_t node = 0; node < 3; node++)
@@ -443,34 +440,4 @@ START_TEST(roles_and_tokens_persist_and_are_listed)
     ck_assert(token_decode(blob_slice(request.op.auth.list->tokens[0]), &own) && own.id == PERSON);
     op_clear(&request.op);
     cluster_free(cluster);
-}
-END_TEST
-
-int main(void)
-{
-    const TTest *const tests[] = {
-        permissions_cover_every_key_that_is_read_or_written,
-        unauthenticated_clients_are_refused,
-        the_missing_permission_is_named,
-        admin_operations_need_their_permission,
-        a_revoked_token_is_gone_everywhere,
-        a_new_token_works_immediately_at_every_node,
-        a_token_expires_on_an_idle_cluster,
-        a_brief_clock_jump_expires_no_token,
-        roles_and_tokens_persist_and_are_listed,
-        unauthenticated_requests_are_refused_before_they_wait,
-        unauthenticated_requests_do_not_use_the_capacity_of_valid_clients,
-    };
-    log_set_level(getenv("NODE_LOG") != NULL ? LOG_LEVEL_DEBUG : LOG_LEVEL_ERROR);
-    Suite *suite = suite_create("access");
-    TCase *tcase = tcase_create("access");
-    tcase_set_timeout(tcase, 60);
-    for (size_t i = 0; i < sizeof tests / sizeof tests[0]; i++)
-        tcase_add_test(tcase, tests[i]);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

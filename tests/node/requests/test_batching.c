@@ -3,8 +3,8 @@
 #include "src/node/requests/batching.h"
 #include "src/node/requests/write_cost.h"
 #include "tests/node/cluster.h"
+#include "tests/support/test.h"
 
-#include <check.h>
 #include <stdlib.h>
 
 enum { CLIENTS = 8, DISK_MS = 8 };
@@ -39,7 +39,9 @@ static double latency_ms(struct cluster *cluster, uint32_t clients)
     return (double)RUN_MS * clients / writes;
 }
 
-START_TEST(closed_loop_clients_share_one_group_commit)
+TEST_SETTINGS(.timeout_s = 60);
+
+TEST(closed_loop_clients_share_one_group_commit)
 {
     struct cluster *cluster = cluster_with_slow_disks();
     double alone = latency_ms(cluster, 1);
@@ -47,9 +49,8 @@ START_TEST(closed_loop_clients_share_one_group_commit)
     ck_assert_double_lt(latency_ms(cluster, CLIENTS), 1.1 * alone);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(clients_that_stop_writing_delay_only_one_group_commit)
+TEST(clients_that_stop_writing_delay_only_one_group_commit)
 {
     struct cluster *cluster = cluster_with_slow_disks();
     struct client_op op;
@@ -61,7 +62,6 @@ START_TEST(clients_that_stop_writing_delay_only_one_group_commit)
     ck_assert_uint_le(cluster_now(cluster) - began, 2 * DISK_MS + 4);
     cluster_free(cluster);
 }
-END_TEST
 
 /* Writes arrive at random, whatever became of earlier ones.  Returns their mean latency. */
 static double independent_latency_us(unsigned gap_us, bool may_wait)
@@ -89,12 +89,11 @@ static double independent_latency_us(unsigned gap_us, bool may_wait)
     return (double)total_us / (double)writes;
 }
 
-START_TEST(independent_clients_are_hardly_delayed)
+TEST(independent_clients_are_hardly_delayed)
 {
     for (unsigned gap_us = 20; gap_us < 20000; gap_us *= 2)
         ck_assert_double_lt(independent_latency_us(gap_us, true), 1.02 * independent_latency_us(gap_us, false));
 }
-END_TEST
 
 /* Batches of two clients, the second of which is `late_us` behind.  Returns how often the leader waits. */
 static unsigned waits(struct batching *batching, unsigned batches, uint64_t gap_us, uint64_t late_us)
@@ -110,7 +109,7 @@ static unsigned waits(struct batching *batching, unsigned batches, uint64_t gap_
     return n;
 }
 
-START_TEST(the_batching_delay_adapts_to_a_changing_load)
+TEST(the_batching_delay_adapts_to_a_changing_load)
 {
     struct batching batching = { .expected = 2 };
     ck_assert_uint_eq(waits(&batching, 10, 50000, 100), 0); /* too long after the last batch */
@@ -120,7 +119,6 @@ START_TEST(the_batching_delay_adapts_to_a_changing_load)
     ck_assert_uint_lt(waits(&batching, 1000, 1000, 1000), 20);
     ck_assert_uint_gt(waits(&batching, 1000, 1000, 100), 800);
 }
-END_TEST
 
 /* The next expensive write is waiting already, and an ordinary one comes every `gap_ms`. */
 static uint64_t pause_ms(uint64_t total_ms, uint64_t apply_ms, uint64_t gap_ms)
@@ -135,29 +133,10 @@ static uint64_t pause_ms(uint64_t total_ms, uint64_t apply_ms, uint64_t gap_ms)
     return ms;
 }
 
-START_TEST(expensive_writes_are_throttled_more_under_load_up_to_a_limit)
+TEST(expensive_writes_are_throttled_more_under_load_up_to_a_limit)
 {
     ck_assert_uint_eq(pause_ms(50, 20, 1000), 150);
     ck_assert_uint_eq(pause_ms(50, 20, 5), 600);
     ck_assert_uint_eq(pause_ms(100, 90, 5), 1000);
     ck_assert_uint_eq(pause_ms(50, 1, 5), 150); /* a slow disk, not much work */
-}
-END_TEST
-
-int main(void)
-{
-    TCase *all = tcase_create("all");
-    tcase_set_timeout(all, 60);
-    tcase_add_test(all, closed_loop_clients_share_one_group_commit);
-    tcase_add_test(all, clients_that_stop_writing_delay_only_one_group_commit);
-    tcase_add_test(all, independent_clients_are_hardly_delayed);
-    tcase_add_test(all, the_batching_delay_adapts_to_a_changing_load);
-    tcase_add_test(all, expensive_writes_are_throttled_more_under_load_up_to_a_limit);
-    Suite *suite = suite_create("batching");
-    suite_add_tcase(suite, all);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

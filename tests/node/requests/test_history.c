@@ -3,8 +3,8 @@
 #include "src/node/node_private.h"
 #include "src/node/replication/flush_policy.h"
 #include "tests/node/cluster.h"
+#include "tests/support/test.h"
 
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -106,9 +106,11 @@ static void history_begins_at(uint64_t revision)
     }
 }
 
+TEST_SETTINGS(.timeout_s = 60);
+
 /* ---- compaction */
 
-START_TEST(the_history_keeps_its_size_and_little_more)
+TEST(the_history_keeps_its_size_and_little_more)
 {
     enum { SIZE = 100 * VALUE };
     start((struct cluster_options){ .history_bytes = SIZE });
@@ -129,9 +131,8 @@ START_TEST(the_history_keeps_its_size_and_little_more)
         ck_assert_uint_eq(statemachine_horizon(state_of(i)), compacted);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(the_state_as_of_the_history_age_stays_readable)
+TEST(the_state_as_of_the_history_age_stays_readable)
 {
     enum { AGE_MS = 40 * 1000 };
     start((struct cluster_options){ .history_age_ms = AGE_MS });
@@ -145,9 +146,8 @@ START_TEST(the_state_as_of_the_history_age_stays_readable)
     history_begins_at(recent);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(age_does_not_limit_the_history_by_default)
+TEST(age_does_not_limit_the_history_by_default)
 {
     start((struct cluster_options){ 0 });
     overwrite(5);
@@ -157,7 +157,6 @@ START_TEST(age_does_not_limit_the_history_by_default)
     ck_assert_int_eq(new_read(leader, 2), OK);
     cluster_free(cluster);
 }
-END_TEST
 
 enum { SMALL_MAP = 400 * VALUE };
 
@@ -181,7 +180,7 @@ static void overwrite_with_small_followers(uint32_t n)
     }
 }
 
-START_TEST(the_history_shrinks_for_a_majority_that_is_short_of_space_but_not_for_a_minority)
+TEST(the_history_shrinks_for_a_majority_that_is_short_of_space_but_not_for_a_minority)
 {
     overwrite_with_small_followers(1);
     ck_assert_uint_eq(statemachine_compacted(state_of(leader)), 0);
@@ -191,7 +190,6 @@ START_TEST(the_history_shrinks_for_a_majority_that_is_short_of_space_but_not_for
     ck_assert_uint_gt(statemachine_history_bytes(state_of(leader)), SMALL_MAP / 8);
     cluster_free(cluster);
 }
-END_TEST
 
 /* ---- holds */
 
@@ -207,7 +205,7 @@ static uint32_t compact_under_a_read(void)
     return reader;
 }
 
-START_TEST(a_read_that_makes_progress_holds_back_the_sweep_for_five_minutes)
+TEST(a_read_that_makes_progress_holds_back_the_sweep_for_five_minutes)
 {
     uint32_t reader = compact_under_a_read();
     uint64_t compacted_ms = cluster_now(cluster);
@@ -221,9 +219,8 @@ START_TEST(a_read_that_makes_progress_holds_back_the_sweep_for_five_minutes)
     ck_assert_int_eq(resumed_read(reader, 3), ERR_COMPACTED);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_sweep_that_is_demanded_waits_until_a_read_pauses)
+TEST(a_sweep_that_is_demanded_waits_until_a_read_pauses)
 {
     uint32_t reader = compact_under_a_read();
     struct op op = { .type = OP_BARRIER, .read.min_swept = statemachine_compacted(state_of(reader)) };
@@ -236,9 +233,8 @@ START_TEST(a_sweep_that_is_demanded_waits_until_a_read_pauses)
     ck_assert_int_eq(finish(&op), OK);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_read_that_has_stopped_loses_its_hold_within_a_minute)
+TEST(a_read_that_has_stopped_loses_its_hold_within_a_minute)
 {
     uint32_t reader = compact_under_a_read();
     cluster_run(cluster, 29 * 1000);
@@ -247,11 +243,10 @@ START_TEST(a_read_that_has_stopped_loses_its_hold_within_a_minute)
     ck_assert_int_eq(resumed_read(reader, 3), ERR_COMPACTED);
     cluster_free(cluster);
 }
-END_TEST
 
 /* ---- when a sweep begins */
 
-START_TEST(a_read_can_wait_for_the_sweep_which_then_begins_at_once)
+TEST(a_read_can_wait_for_the_sweep_which_then_begins_at_once)
 {
     start((struct cluster_options){ 0 });
     uint64_t latest = overwrite(10), began_ms = cluster_now(cluster);
@@ -265,9 +260,8 @@ START_TEST(a_read_can_wait_for_the_sweep_which_then_begins_at_once)
     ck_assert_uint_lt(statemachine_swept(state_of(leader)), latest);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_large_compaction_is_not_swept_later_because_a_small_one_came_first)
+TEST(a_large_compaction_is_not_swept_later_because_a_small_one_came_first)
 {
     start((struct cluster_options){ 0 });
     uint64_t latest = overwrite(1000);
@@ -280,7 +274,6 @@ START_TEST(a_large_compaction_is_not_swept_later_because_a_small_one_came_first)
     ck_assert_uint_eq(statemachine_swept(state_of(leader)), latest);
     cluster_free(cluster);
 }
-END_TEST
 
 /* ---- a delete that is much larger than the cache */
 
@@ -329,7 +322,7 @@ static void begin_delete(struct op *op, bool fails)
     ck_assert(cluster_run_until(cluster, all_are_applying, NULL, 1000));
 }
 
-START_TEST(linearizable_reads_continue_during_a_long_delete)
+TEST(linearizable_reads_continue_during_a_long_delete)
 {
     const struct kv_op set = { KV_SET, .key = slice_text("later") };
     struct op delete, later = { .type = OP_WRITE, .write.command = command_encode_program(&set, 1) };
@@ -349,9 +342,8 @@ START_TEST(linearizable_reads_continue_during_a_long_delete)
     ck_assert_uint_eq(statemachine_revision(state_of(leader)), before + 2);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(no_read_sees_a_long_delete_that_fails_in_the_end)
+TEST(no_read_sees_a_long_delete_that_fails_in_the_end)
 {
     const struct read_point stale = { .consistency = CONSISTENCY_STALE, .max_stale_ms = UINT64_MAX };
     struct op delete;
@@ -365,7 +357,6 @@ START_TEST(no_read_sees_a_long_delete_that_fails_in_the_end)
     ck_assert_uint_eq(statemachine_keys(state_of(leader)), KEYS + 1);
     cluster_free(cluster);
 }
-END_TEST
 
 static void hold_disks(bool held)
 {
@@ -374,7 +365,7 @@ static void hold_disks(bool held)
 }
 
 /* The client sends its next keepalive only when the last one has been answered. */
-START_TEST(a_lease_does_not_expire_while_a_long_entry_delays_its_keepalives)
+TEST(a_lease_does_not_expire_while_a_long_entry_delays_its_keepalives)
 {
     const struct lease_info lease = { .id = 7, .ttl_ms = LEASE_TTL_MIN_MS };
     struct op delete, keepalive = { .type = OP_KEEPALIVE, .keepalive.lease = lease.id };
@@ -392,7 +383,6 @@ START_TEST(a_lease_does_not_expire_while_a_long_entry_delays_its_keepalives)
     ck_assert_ptr_null(statemachine_lease(state_of(leader), lease.id));
     cluster_free(cluster);
 }
-END_TEST
 
 enum { SEARCHES = 50 };
 static struct watch_cursor cursors[SEARCHES + 1];
@@ -404,7 +394,7 @@ static void check_searches_have_only_begun(struct op *op)
     on_done(op);
 }
 
-START_TEST(a_recent_change_is_delivered_before_long_searches_of_the_history_end)
+TEST(a_recent_change_is_delivered_before_long_searches_of_the_history_end)
 {
     static struct op ops[SEARCHES + 1];
     start_with_many_keys();
@@ -421,7 +411,6 @@ START_TEST(a_recent_change_is_delivered_before_long_searches_of_the_history_end)
         ck_assert_int_eq(finish(&ops[i]), OK);
     cluster_free(cluster);
 }
-END_TEST
 
 static size_t largest_buffer;
 
@@ -435,7 +424,7 @@ static void run_measured(uint64_t ms)
 }
 
 /* With a disk that stalls; through the delete, its rollback after a crash, and its sweep. */
-START_TEST(the_write_buffer_stays_within_its_limit)
+TEST(the_write_buffer_stays_within_its_limit)
 {
     struct op delete;
     start_with_many_keys();
@@ -463,10 +452,9 @@ START_TEST(the_write_buffer_stays_within_its_limit)
     ck_assert_uint_le(largest_buffer, CACHE);
     cluster_free(cluster);
 }
-END_TEST
 
 /* The flush of a cold state can take seconds. */
-START_TEST(an_urgent_sweep_leaves_space_in_the_write_buffer_for_writes)
+TEST(an_urgent_sweep_leaves_space_in_the_write_buffer_for_writes)
 {
     start_with_many_keys();
     must_apply(delete_all(false));
@@ -483,9 +471,8 @@ START_TEST(an_urgent_sweep_leaves_space_in_the_write_buffer_for_writes)
     ck_assert_uint_gt(flushing, 0);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_flush_of_a_cold_state_frees_no_more_than_the_write_buffer_holds)
+TEST(a_flush_of_a_cold_state_frees_no_more_than_the_write_buffer_holds)
 {
     static const char value[CACHE / 16];
     const struct kv_op set = { KV_SET, .key = slice_text("k"), .value = slice_of(value, sizeof value) };
@@ -505,34 +492,4 @@ START_TEST(a_flush_of_a_cold_state_frees_no_more_than_the_write_buffer_holds)
     ck_assert_int_eq(finish(&op), OK);
     ck_assert(most > CACHE / 2 && most <= CACHE);
     cluster_free(cluster);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("node history");
-    TCase *all = tcase_create("all");
-    tcase_set_timeout(all, 60);
-    tcase_add_test(all, the_history_keeps_its_size_and_little_more);
-    tcase_add_test(all, the_state_as_of_the_history_age_stays_readable);
-    tcase_add_test(all, age_does_not_limit_the_history_by_default);
-    tcase_add_test(all, the_history_shrinks_for_a_majority_that_is_short_of_space_but_not_for_a_minority);
-    tcase_add_test(all, a_read_that_makes_progress_holds_back_the_sweep_for_five_minutes);
-    tcase_add_test(all, a_read_that_has_stopped_loses_its_hold_within_a_minute);
-    tcase_add_test(all, a_read_can_wait_for_the_sweep_which_then_begins_at_once);
-    tcase_add_test(all, a_large_compaction_is_not_swept_later_because_a_small_one_came_first);
-    tcase_add_test(all, linearizable_reads_continue_during_a_long_delete);
-    tcase_add_test(all, no_read_sees_a_long_delete_that_fails_in_the_end);
-    tcase_add_test(all, a_lease_does_not_expire_while_a_long_entry_delays_its_keepalives);
-    tcase_add_test(all, a_recent_change_is_delivered_before_long_searches_of_the_history_end);
-    tcase_add_test(all, the_write_buffer_stays_within_its_limit);
-    tcase_add_test(all, an_urgent_sweep_leaves_space_in_the_write_buffer_for_writes);
-    tcase_add_test(all, a_flush_of_a_cold_state_frees_no_more_than_the_write_buffer_holds);
-    tcase_add_test(all, a_sweep_that_is_demanded_waits_until_a_read_pauses);
-    suite_add_tcase(suite, all);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

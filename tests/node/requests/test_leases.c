@@ -1,8 +1,8 @@
 /* test_leases.c - leases across changes of leadership; several nodes in one process. */
 #include "src/node/node_private.h"
 #include "tests/node/cluster.h"
+#include "tests/support/test.h"
 
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -26,8 +26,10 @@ static bool has_no_leader(struct cluster *cluster, void *arg)
     return cluster_leader(cluster) < 0;
 }
 
+TEST_SETTINGS(.timeout_s = 60);
+
 /* The new term accepts keepalives again, so the old decision must not reach its log. */
-START_TEST(an_unproposed_lease_expiry_is_dropped_when_the_term_changes)
+LOOP_TEST(an_unproposed_lease_expiry_is_dropped_when_the_term_changes, 1, 6)
 {
     struct cluster *cluster = cluster_new(&(struct cluster_options){
         .n = 2, .seed = (uint64_t)_i, .delay_min_ms = 1, .delay_max_ms = 2, .disk_min_ms = 1,
@@ -60,10 +62,9 @@ START_TEST(an_unproposed_lease_expiry_is_dropped_when_the_term_changes)
     ck_assert_ptr_null(statemachine_lease(node_statemachine(node), LEASE));
     cluster_free(cluster);
 }
-END_TEST
 
 /* While commits stall the log becomes: expiry, grant of the same id, expiry once more. */
-START_TEST(a_repeated_expiry_spares_a_new_lease_with_the_same_id)
+TEST(a_repeated_expiry_spares_a_new_lease_with_the_same_id)
 {
     struct cluster *cluster = cluster_new(&(struct cluster_options){ .n = 1, .seed = 1 });
     cluster_run(cluster, 2000);
@@ -82,7 +83,6 @@ START_TEST(a_repeated_expiry_spares_a_new_lease_with_the_same_id)
     ck_assert_ptr_nonnull(statemachine_lease(sm, LEASE));
     cluster_free(cluster);
 }
-END_TEST
 
 static void note_done(struct op *op)
 {
@@ -117,7 +117,7 @@ static bool has_lease(struct cluster *cluster, uint32_t node)
 }
 
 /* It is renewed when most of its time has been counted, and abandoned after that. */
-START_TEST(a_lease_ends_neither_early_nor_late_if_no_leader_lasts_its_time_to_live)
+LOOP_TEST(a_lease_ends_neither_early_nor_late_if_no_leader_lasts_its_time_to_live, 2, 9)
 {
     uint64_t tenure_ms = TTL_MS / (uint64_t)_i, led_ms = 0;
     struct cluster *cluster = cluster_new(&(struct cluster_options){
@@ -140,7 +140,6 @@ START_TEST(a_lease_ends_neither_early_nor_late_if_no_leader_lasts_its_time_to_li
     op_clear(&keepalive);
     cluster_free(cluster);
 }
-END_TEST
 
 enum { LONG_TTL_MS = 30 * 1000 };
 
@@ -176,7 +175,7 @@ static bool has_ended(struct cluster *cluster, void *arg)
 }
 
 /* All nodes restart each time.  The grant comes at any point between two entries of the lease clock. */
-START_TEST(a_lease_that_is_never_renewed_ends_within_a_fifth_however_often_leaders_change)
+LOOP_TEST(a_lease_that_is_never_renewed_ends_within_a_fifth_however_often_leaders_change, 0, 6)
 {
     static const uint64_t tenures_ms[] = { 150, 700, 2900, 11000, 25000, 29900 };
     struct cluster *cluster = start_three(_i);
@@ -201,9 +200,8 @@ START_TEST(a_lease_that_is_never_renewed_ends_within_a_fifth_however_often_leade
     ck_assert_uint_le(cluster_now(cluster) - sent_ms - leaderless_ms, LONG_TTL_MS * 6 / 5);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_leader_that_got_its_state_by_snapshot_continues_the_time)
+TEST(a_leader_that_got_its_state_by_snapshot_continues_the_time)
 {
     struct cluster *cluster = start_three(1);
     uint32_t leader = (uint32_t)cluster_await_leader(cluster), next = (leader + 1) % 3;
@@ -225,7 +223,6 @@ START_TEST(a_leader_that_got_its_state_by_snapshot_continues_the_time)
     ck_assert_uint_ge(cluster_now(cluster) - sent_ms, LONG_TTL_MS);
     cluster_free(cluster);
 }
-END_TEST
 
 static uint64_t entries_during(struct cluster *cluster, uint64_t ms)
 {
@@ -234,7 +231,7 @@ static uint64_t entries_during(struct cluster *cluster, uint64_t ms)
     return statemachine_applied(node_statemachine(leading(cluster))) - before;
 }
 
-START_TEST(the_lease_clock_costs_few_entries_and_none_without_silent_leases)
+TEST(the_lease_clock_costs_few_entries_and_none_without_silent_leases)
 {
     enum { BATCHES = 10, KEYS = 1000 };
     static struct kv_op puts[KEYS];
@@ -261,10 +258,9 @@ START_TEST(the_lease_clock_costs_few_entries_and_none_without_silent_leases)
     op_clear(&keepalive);
     cluster_free(cluster);
 }
-END_TEST
 
 /* Once at each node, so that results come both from the local state and from the leader. */
-START_TEST(results_stay_valid_after_later_requests_and_node_shutdown)
+LOOP_TEST(results_stay_valid_after_later_requests_and_node_shutdown, 0, 3)
 {
     struct cluster *cluster = cluster_new(&(struct cluster_options){
         .n = 3, .seed = 1, .delay_min_ms = 1, .delay_max_ms = 2 });
@@ -305,26 +301,4 @@ START_TEST(results_stay_valid_after_later_requests_and_node_shutdown)
     ck_assert_uint_eq(ops[5].info.view->n, 3);
     for (int i = 0; i < OPS; i++)
         op_clear(&ops[i]);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("leases");
-    TCase *all = tcase_create("all");
-    tcase_set_timeout(all, 60);
-    tcase_add_loop_test(all, an_unproposed_lease_expiry_is_dropped_when_the_term_changes, 1, 6);
-    tcase_add_test(all, a_repeated_expiry_spares_a_new_lease_with_the_same_id);
-    tcase_add_loop_test(all, results_stay_valid_after_later_requests_and_node_shutdown, 0, 3);
-    tcase_add_loop_test(all, a_lease_ends_neither_early_nor_late_if_no_leader_lasts_its_time_to_live,
-                        2, 9);
-    tcase_add_loop_test(all, a_lease_that_is_never_renewed_ends_within_a_fifth_however_often_leaders_change, 0, 6);
-    tcase_add_test(all, a_leader_that_got_its_state_by_snapshot_continues_the_time);
-    tcase_add_test(all, the_lease_clock_costs_few_entries_and_none_without_silent_leases);
-    suite_add_tcase(suite, all);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

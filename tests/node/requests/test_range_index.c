@@ -1,7 +1,7 @@
 /* test_range_index.c - the index of ranges finds just those that hold a key, whatever was put in and taken out. */
 #include "src/node/requests/range_index.h"
+#include "tests/support/test.h"
 
-#include <check.h>
 #include <stdlib.h>
 
 enum { RANGES = 300, ROUNDS = 2000 };
@@ -34,7 +34,7 @@ static void check_key(struct ranges *ranges, struct range_node *const *in, size_
         ranges_insert(ranges, found[--n_found]);
 }
 
-START_TEST(a_lookup_returns_the_ranges_that_contain_a_key)
+TEST(a_lookup_returns_the_ranges_that_contain_a_key)
 {
     struct ranges ranges = { 0 };
     struct range_node *in[RANGES];
@@ -63,18 +63,4 @@ START_TEST(a_lookup_returns_the_ranges_that_contain_a_key)
         free(in[n]);
     }
     ck_assert_ptr_null(ranges.root);
-}
-END_TEST
-
-int main(void)
-{
-    TCase *tcase = tcase_create("ranges");
-    Suite *suite = suite_create("ranges");
-    tcase_add_test(tcase, a_lookup_returns_the_ranges_that_contain_a_key);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed != 0;
 }

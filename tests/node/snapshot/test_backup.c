@@ -1,11 +1,11 @@
 /* test_backup.c - backups: what they contain, how they take turns, and what aborts
  * them. */
 #include "tests/node/cluster.h"
+#include "tests/support/test.h"
 
 #include <holdfast/checksum.h>
 #include <holdfast/log.h>
 
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -93,8 +93,10 @@ static void drop(struct backup_client *backup_client, uint32_t i)
     cluster_run(cluster, 50);
 }
 
+TEST_SETTINGS(.set_up = set_up, .tear_down = tear_down, .before_all = test_log_errors_only, .timeout_s = 60);
+
 /* It is asked for before the state was written out: still all that is applied is in it. */
-START_TEST(a_backup_contains_every_applied_write)
+TEST(a_backup_contains_every_applied_write)
 {
     for (int i = 0; i < 20; i++) {
         char key[16];
@@ -115,7 +117,6 @@ START_TEST(a_backup_contains_every_applied_write)
     node_stats(cluster_node(cluster, leader), &stats);
     ck_assert_uint_eq(stats.backups, 20);
 }
-END_TEST
 
 static uint64_t copies_made(uint32_t i)
 {
@@ -139,7 +140,7 @@ static void take_all_snapshots(uint32_t node)
     }
 }
 
-START_TEST(backups_wait_for_slow_ones_and_share_the_next_copy)
+LOOP_TEST(backups_wait_for_slow_ones_and_share_the_next_copy, 0, 3)
 {
     static struct backup_client later[BACKUPS_MAX];
     uint32_t node = (uint32_t)_i;
@@ -163,9 +164,8 @@ START_TEST(backups_wait_for_slow_ones_and_share_the_next_copy)
     }
     ck_assert_uint_eq(copies_made(node), SLOW + 1);
 }
-END_TEST
 
-START_TEST(a_stalled_backup_ends_only_if_that_lets_another_start)
+TEST(a_stalled_backup_ends_only_if_that_lets_another_start)
 {
     must_write("k");
     take_all_snapshots(leader);
@@ -176,9 +176,8 @@ START_TEST(a_stalled_backup_ends_only_if_that_lets_another_start)
         ck_assert_int_eq(read_all(&slow[i], leader), i == SLOW - 1 ? ERR_OVERLOADED : OK);
     drop(&slow[SLOW - 1], leader);
 }
-END_TEST
 
-START_TEST(a_backup_ends_after_an_hour_without_a_read)
+TEST(a_backup_ends_after_an_hour_without_a_read)
 {
     must_write("k");
     must_take(&one, leader);
@@ -189,10 +188,9 @@ START_TEST(a_backup_ends_after_an_hour_without_a_read)
     ck_assert_int_eq(read_all(&one, leader), ERR_OVERLOADED);
     ck_assert_int_eq(read_all(&other_one, leader), OK);
 }
-END_TEST
 
 /* While its disk is held the state cannot be written out; a stop does not wait for it for ever. */
-START_TEST(shutdown_fails_a_backup_that_waits_for_a_flush)
+TEST(shutdown_fails_a_backup_that_waits_for_a_flush)
 {
     must_write("k");
     cluster_hold_disk(cluster, leader, true);
@@ -203,10 +201,9 @@ START_TEST(shutdown_fails_a_backup_that_waits_for_a_flush)
     ask(&other_one, leader);
     ck_assert_int_eq(other_one.op.err, ERR_SHUTTING_DOWN);
 }
-END_TEST
 
 /* Pending backup ops are completed. */
-START_TEST(freeing_a_node_completes_its_pending_backups)
+TEST(freeing_a_node_completes_its_pending_backups)
 {
     must_write("k");
     must_take(&one, leader);
@@ -222,26 +219,4 @@ START_TEST(freeing_a_node_completes_its_pending_backups)
     cluster_hold_disk(cluster, other, false);
     cluster_restart(cluster, leader);
     cluster_restart(cluster, other);
-}
-END_TEST
-
-int main(void)
-{
-    log_set_level(LOG_LEVEL_ERROR);
-    Suite *suite = suite_create("copy");
-    TCase *tcase = tcase_create("copy");
-    tcase_set_timeout(tcase, 60);
-    tcase_add_checked_fixture(tcase, set_up, tear_down);
-    tcase_add_test(tcase, a_backup_contains_every_applied_write);
-    tcase_add_loop_test(tcase, backups_wait_for_slow_ones_and_share_the_next_copy, 0, 3);
-    tcase_add_test(tcase, a_stalled_backup_ends_only_if_that_lets_another_start);
-    tcase_add_test(tcase, a_backup_ends_after_an_hour_without_a_read);
-    tcase_add_test(tcase, shutdown_fails_a_backup_that_waits_for_a_flush);
-    tcase_add_test(tcase, freeing_a_node_completes_its_pending_backups);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -3,10 +3,10 @@
 #include "src/storage/memory/memory_disk.h"
 #include "tests/node/cluster.h"
 #include "tests/storage/memory_faults.h"
+#include "tests/support/test.h"
 
 #include <holdfast/log.h>
 
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -75,9 +75,16 @@ static struct node_stats stats_of(struct cluster *cluster, uint32_t node)
     return stats;
 }
 
+static void set_log_level(void)
+{
+    log_setup(LOG_LEVEL_ERROR, LOG_FORMAT_TEXT, "test");
+}
+
+TEST_SETTINGS(.before_all = set_log_level, .timeout_s = 120);
+
 /* ---- compaction */
 
-START_TEST(compaction_keeps_only_the_configured_trailing_entries)
+TEST(compaction_keeps_only_the_configured_trailing_entries)
 {
     struct cluster *cluster = new_cluster(3, 3, KEEP);
     uint32_t leader = must_lead(cluster);
@@ -94,10 +101,9 @@ START_TEST(compaction_keeps_only_the_configured_trailing_entries)
     }
     cluster_free(cluster);
 }
-END_TEST
 
 /* B53, B58: the log of all is empty but for its base; one leads, and goes on. */
-START_TEST(a_cluster_whose_logs_are_compacted_starts_again)
+TEST(a_cluster_whose_logs_are_compacted_starts_again)
 {
     for (uint64_t seed = 1; seed <= 20; seed++) {
         struct cluster *cluster = new_cluster(3, seed, 1);
@@ -115,9 +121,8 @@ START_TEST(a_cluster_whose_logs_are_compacted_starts_again)
         cluster_free(cluster);
     }
 }
-END_TEST
 
-START_TEST(a_follower_within_the_retained_log_needs_no_snapshot)
+TEST(a_follower_within_the_retained_log_needs_no_snapshot)
 {
     struct cluster *cluster = new_cluster(3, 5, 200);
     uint32_t leader = must_lead(cluster), lagging = (leader + 1) % 3;
@@ -131,9 +136,8 @@ START_TEST(a_follower_within_the_retained_log_needs_no_snapshot)
     ck_assert_uint_eq(stats_of(cluster, lagging).snapshots_installed, 0);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_full_log_is_compacted_automatically)
+TEST(a_full_log_is_compacted_automatically)
 {
     struct cluster_options options = { .n = 3, .seed = 7, .delay_min_ms = 1, .delay_max_ms = 2,
                                        .disk_min_ms = 1, .disk_max_ms = 3,
@@ -158,7 +162,6 @@ START_TEST(a_full_log_is_compacted_automatically)
     ck_assert_uint_gt(status_of(cluster, leader).first, 200);
     cluster_free(cluster);
 }
-END_TEST
 
 /* ---- a follower that lags too far */
 
@@ -207,7 +210,7 @@ static void run_into_the_fetch(struct cluster *cluster, uint32_t node)
     ck_assert_msg(cluster_run_until(cluster, is_fetching, &node, 5000), "node %u fetches", node);
 }
 
-START_TEST(a_follower_whose_entries_were_compacted_gets_a_snapshot)
+TEST(a_follower_whose_entries_were_compacted_gets_a_snapshot)
 {
     struct cluster *cluster = new_cluster(3, 11, KEEP);
     uint32_t lagging, leader = leave_behind(cluster, &lagging, 50, 500);
@@ -232,9 +235,8 @@ START_TEST(a_follower_whose_entries_were_compacted_gets_a_snapshot)
     ck_assert_uint_eq(stats_of(cluster, lagging).snapshots_installed, 0);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_member_down_since_bootstrap_catches_up_by_snapshot)
+TEST(a_member_down_since_bootstrap_catches_up_by_snapshot)
 {
     struct cluster *cluster = new_cluster(3, 13, KEEP);
     must_lead(cluster); /* bootstrap needs all three */
@@ -250,10 +252,9 @@ START_TEST(a_member_down_since_bootstrap_catches_up_by_snapshot)
     ck_assert_uint_eq(stats_of(cluster, 2).snapshots_installed, 1);
     cluster_free(cluster);
 }
-END_TEST
 
 /* B52: just within what the log holds, just at its end, just beyond. */
-START_TEST(there_is_no_gap_between_entries_and_snapshot)
+TEST(there_is_no_gap_between_entries_and_snapshot)
 {
     uint32_t with = 0, without = 0;
     for (uint32_t missed = 15; missed < 50; missed++) {
@@ -273,10 +274,9 @@ START_TEST(there_is_no_gap_between_entries_and_snapshot)
     ck_assert_uint_gt(with, 0);
     ck_assert_uint_gt(without, 0);
 }
-END_TEST
 
 /* I11: what a client reads at the node that fetches is old or new, never older than before. */
-START_TEST(the_old_state_is_served_until_the_snapshot_is_installed)
+TEST(the_old_state_is_served_until_the_snapshot_is_installed)
 {
     struct cluster *cluster = new_cluster(3, 17, KEEP);
     uint32_t lagging, leader = leave_behind(cluster, &lagging, 50, 500);
@@ -299,7 +299,6 @@ START_TEST(the_old_state_is_served_until_the_snapshot_is_installed)
     (void)new;
     cluster_free(cluster);
 }
-END_TEST
 
 /* ---- reads that take several turns */
 
@@ -369,7 +368,7 @@ static void check_read(struct reader *reader)
     op_clear(&reader->op);
 }
 
-START_TEST(counts_and_historical_reads_survive_a_snapshot_install)
+TEST(counts_and_historical_reads_survive_a_snapshot_install)
 {
     struct cluster_options options = { .n = 3, .seed = 5, .delay_min_ms = 1, .delay_max_ms = 2,
                                        .disk_min_ms = 1, .disk_max_ms = 3, .log_keep = KEEP,
@@ -404,12 +403,11 @@ START_TEST(counts_and_historical_reads_survive_a_snapshot_install)
     ck_assert_uint_gt(reads, 0);
     cluster_free(cluster);
 }
-END_TEST
 
 /* ---- faults during a transfer */
 
 /* B53, B55: the receiver dies at every moment between its start and the end of the install. */
-START_TEST(a_receiver_that_dies_at_any_moment_has_the_old_or_the_new_state)
+TEST(a_receiver_that_dies_at_any_moment_has_the_old_or_the_new_state)
 {
     uint32_t resumed = 0, installed = 0;
     for (uint32_t ms = 1; ms < 480; ms += 6) {
@@ -430,9 +428,8 @@ START_TEST(a_receiver_that_dies_at_any_moment_has_the_old_or_the_new_state)
                   installed);
     (void)resumed;
 }
-END_TEST
 
-START_TEST(an_interrupted_snapshot_transfer_resumes) /* B55 */
+TEST(an_interrupted_snapshot_transfer_resumes) /* B55 */
 {
     uint32_t resumed = 0;
     for (uint64_t seed = 1; seed <= 10; seed++) {
@@ -463,10 +460,9 @@ START_TEST(an_interrupted_snapshot_transfer_resumes) /* B55 */
     }
     ck_assert_msg(resumed >= 8, "%u of 10 go on where they were cut", resumed);
 }
-END_TEST
 
 /* B57: and the one that fetches votes meanwhile. */
-START_TEST(when_the_sender_dies_another_one_sends)
+TEST(when_the_sender_dies_another_one_sends)
 {
     uint32_t installed = 0;
     for (uint32_t seed = 1; seed <= 10; seed++) {
@@ -484,10 +480,9 @@ START_TEST(when_the_sender_dies_another_one_sends)
     }
     ck_assert_uint_eq(installed, 10);
 }
-END_TEST
 
 /* B54 */
-START_TEST(a_corrupt_snapshot_is_refused_and_fetched_again)
+TEST(a_corrupt_snapshot_is_refused_and_fetched_again)
 {
     uint32_t damaged = 0;
     for (uint32_t seed = 1; seed <= 10; seed++) {
@@ -506,9 +501,8 @@ START_TEST(a_corrupt_snapshot_is_refused_and_fetched_again)
     }
     ck_assert_uint_ge(damaged, 5);
 }
-END_TEST
 
-START_TEST(a_full_disk_postpones_a_snapshot_fetch)
+TEST(a_full_disk_postpones_a_snapshot_fetch)
 {
     struct cluster *cluster = new_cluster(3, 23, KEEP);
     uint32_t lagging, leader = leave_behind(cluster, &lagging, 50, 500);
@@ -521,10 +515,9 @@ START_TEST(a_full_disk_postpones_a_snapshot_fetch)
     ck_assert_uint_eq(stats_of(cluster, lagging).snapshots_installed, 1);
     cluster_free(cluster);
 }
-END_TEST
 
 /* B56 */
-START_TEST(a_sender_without_space_for_a_copy_streams_the_snapshot)
+TEST(a_sender_without_space_for_a_copy_streams_the_snapshot)
 {
     for (uint64_t seed = 1; seed <= 6; seed++) {
         struct cluster *cluster = new_cluster(3, seed, KEEP);
@@ -538,9 +531,8 @@ START_TEST(a_sender_without_space_for_a_copy_streams_the_snapshot)
         cluster_free(cluster);
     }
 }
-END_TEST
 
-START_TEST(repeated_snapshot_transfers_keep_the_state_correct)
+TEST(repeated_snapshot_transfers_keep_the_state_correct)
 {
     for (uint64_t seed = 1; seed <= 6; seed++) {
         struct cluster_options options = { .n = 3, .seed = seed, .delay_min_ms = 1,
@@ -568,10 +560,9 @@ START_TEST(repeated_snapshot_transfers_keep_the_state_correct)
         cluster_free(cluster);
     }
 }
-END_TEST
 
 /* The writes that an old leader took: their outcome lies inside the snapshot. */
-START_TEST(a_pending_write_covered_by_a_snapshot_has_an_unknown_outcome)
+TEST(a_pending_write_covered_by_a_snapshot_has_an_unknown_outcome)
 {
     struct cluster *cluster = new_cluster(3, 29, KEEP);
     uint32_t leader = must_lead(cluster);
@@ -596,7 +587,6 @@ START_TEST(a_pending_write_covered_by_a_snapshot_has_an_unknown_outcome)
     must_hold(cluster, leader, 350);
     cluster_free(cluster);
 }
-END_TEST
 
 static bool is_copying(struct cluster *cluster, void *node)
 {
@@ -604,7 +594,7 @@ static bool is_copying(struct cluster *cluster, void *node)
 }
 
 /* A large state takes minutes to read, and the pause after that is three times as long. */
-START_TEST(the_pause_after_a_slow_snapshot_holds_up_no_other_follower)
+TEST(the_pause_after_a_slow_snapshot_holds_up_no_other_follower)
 {
     struct cluster *cluster = new_cluster(3, 31, KEEP);
     uint32_t lagging, leader = leave_behind(cluster, &lagging, 50, 500);
@@ -623,10 +613,9 @@ START_TEST(the_pause_after_a_slow_snapshot_holds_up_no_other_follower)
     ck_assert_uint_eq(stats_of(cluster, leader).snapshot_copies, 2);
     cluster_free(cluster);
 }
-END_TEST
 
 /* Two at a time; the third must retry, and gets it later. */
-START_TEST(followers_beyond_the_transfer_limit_get_their_snapshot_later)
+TEST(followers_beyond_the_transfer_limit_get_their_snapshot_later)
 {
     struct cluster *cluster = new_cluster(7, 31, KEEP);
     uint32_t leader = must_lead(cluster);
@@ -643,9 +632,8 @@ START_TEST(followers_beyond_the_transfer_limit_get_their_snapshot_later)
     ck_assert_uint_le(stats_of(cluster, leader).snapshot_copies, 2);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(snapshot_transfers_obey_the_rate_limit)
+TEST(snapshot_transfers_obey_the_rate_limit)
 {
     struct cluster_options options = { .n = 3, .seed = 37, .delay_min_ms = 1, .delay_max_ms = 2,
                                        .disk_min_ms = 1, .disk_max_ms = 3, .log_keep = KEEP,
@@ -659,39 +647,4 @@ START_TEST(snapshot_transfers_obey_the_rate_limit)
     (void)since;
     ck_assert_uint_gt(sent, 0);
     cluster_free(cluster);
-}
-END_TEST
-
-int main(void)
-{
-    log_setup(LOG_LEVEL_ERROR, LOG_FORMAT_TEXT, "test");
-    Suite *suite = suite_create("node: compaction and snapshots");
-    TCase *tcase = tcase_create("snapshots");
-    tcase_set_timeout(tcase, 120);
-    tcase_add_test(tcase, compaction_keeps_only_the_configured_trailing_entries);
-    tcase_add_test(tcase, a_cluster_whose_logs_are_compacted_starts_again);
-    tcase_add_test(tcase, a_follower_within_the_retained_log_needs_no_snapshot);
-    tcase_add_test(tcase, a_full_log_is_compacted_automatically);
-    tcase_add_test(tcase, a_follower_whose_entries_were_compacted_gets_a_snapshot);
-    tcase_add_test(tcase, a_member_down_since_bootstrap_catches_up_by_snapshot);
-    tcase_add_test(tcase, there_is_no_gap_between_entries_and_snapshot);
-    tcase_add_test(tcase, the_old_state_is_served_until_the_snapshot_is_installed);
-    tcase_add_test(tcase, counts_and_historical_reads_survive_a_snapshot_install);
-    tcase_add_test(tcase, a_receiver_that_dies_at_any_moment_has_the_old_or_the_new_state);
-    tcase_add_test(tcase, an_interrupted_snapshot_transfer_resumes);
-    tcase_add_test(tcase, when_the_sender_dies_another_one_sends);
-    tcase_add_test(tcase, a_corrupt_snapshot_is_refused_and_fetched_again);
-    tcase_add_test(tcase, a_full_disk_postpones_a_snapshot_fetch);
-    tcase_add_test(tcase, a_sender_without_space_for_a_copy_streams_the_snapshot);
-    tcase_add_test(tcase, repeated_snapshot_transfers_keep_the_state_correct);
-    tcase_add_test(tcase, a_pending_write_covered_by_a_snapshot_has_an_unknown_outcome);
-    tcase_add_test(tcase, the_pause_after_a_slow_snapshot_holds_up_no_other_follower);
-    tcase_add_test(tcase, followers_beyond_the_transfer_limit_get_their_snapshot_later);
-    tcase_add_test(tcase, snapshot_transfers_obey_the_rate_limit);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -1,10 +1,10 @@
 /* test_space.c - nodes that are out of space; real nodes in virtual time. */
 #include "src/storage/memory/memory_disk.h"
 #include "tests/node/cluster.h"
+#include "tests/support/test.h"
 
 #include <holdfast/log.h>
 
-#include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -15,9 +15,11 @@ static uint32_t must_lead(struct cluster *cluster)
     return (uint32_t)leader;
 }
 
+TEST_SETTINGS(.before_all = test_log_errors_only, .timeout_s = 60);
+
 /* What is kept free for deletions and for pages written anew is not used up, write by write, each
  * time that what was pending is stored. */
-START_TEST(a_full_store_keeps_refusing_writes_after_a_flush)
+TEST(a_full_store_keeps_refusing_writes_after_a_flush)
 {
     enum { RESERVE = 4 << 20, FREE = 1 << 20, MAP = RESERVE + FREE, VALUE = 20000, ROUNDS = 100 };
     struct cluster_options options = { .n = 1, .seed = 5, .disk_min_ms = 1, .disk_max_ms = 2,
@@ -41,10 +43,9 @@ START_TEST(a_full_store_keeps_refusing_writes_after_a_flush)
     ck_assert_msg(taken * VALUE <= FREE, "%u writes of %d bytes were taken", taken, VALUE);
     cluster_free(cluster);
 }
-END_TEST
 
 /* As when a snapshot of the file system pins the blocks that the log had reserved. */
-START_TEST(a_leader_that_cannot_log_a_delete_hands_over_although_the_others_are_full)
+TEST(a_leader_that_cannot_log_a_delete_hands_over_although_the_others_are_full)
 {
     enum { MAP = 5 << 20, VALUE = 20000 };
     struct cluster_options options = { .n = 3, .seed = 5, .disk_min_ms = 1, .disk_max_ms = 2,
@@ -70,11 +71,10 @@ START_TEST(a_leader_that_cannot_log_a_delete_hands_over_although_the_others_are_
     ck_assert_uint_ne(must_lead(cluster), leader);
     cluster_free(cluster);
 }
-END_TEST
 
 /* The leader admits all the writes on its last measurement of the log.  They need several batches,
  * and it measures the log again before it proposes the last one. */
-START_TEST(a_write_is_refused_if_the_log_loses_its_space_after_the_admission)
+TEST(a_write_is_refused_if_the_log_loses_its_space_after_the_admission)
 {
     enum { VALUE = 1 << 20, WRITES = 6 };
     struct cluster_options options = { .n = 1, .seed = 5, .disk_min_ms = 1, .disk_max_ms = 2 };
@@ -92,22 +92,4 @@ START_TEST(a_write_is_refused_if_the_log_loses_its_space_after_the_admission)
         client_wait(&ops[i]);
     ck_assert_int_eq(ops[WRITES - 1].err, ERR_NO_SPACE);
     cluster_free(cluster);
-}
-END_TEST
-
-int main(void)
-{
-    log_set_level(LOG_LEVEL_ERROR);
-    Suite *suite = suite_create("node space");
-    TCase *all = tcase_create("all");
-    tcase_set_timeout(all, 60);
-    tcase_add_test(all, a_full_store_keeps_refusing_writes_after_a_flush);
-    tcase_add_test(all, a_leader_that_cannot_log_a_delete_hands_over_although_the_others_are_full);
-    tcase_add_test(all, a_write_is_refused_if_the_log_loses_its_space_after_the_admission);
-    suite_add_tcase(suite, all);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

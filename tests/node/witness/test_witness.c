@@ -8,6 +8,7 @@
 #include "tests/node/hostile_peer.h"
 #include "tests/raft/raft_fixture.h"
 #include "tests/storage/memory_faults.h"
+#include "tests/support/test.h"
 
 #include <holdfast/frame.h>
 #include <holdfast/log.h>
@@ -77,7 +78,9 @@ static void must_have_roster(uint32_t i)
     ck_assert_uint_eq(roster_checksum(cluster_node(cluster, i)), roster_checksum(cluster_node(cluster, a)));
 }
 
-START_TEST(the_roster_follows_changes_and_survives_a_restart)
+TEST_SETTINGS(.before_all = test_log_errors_only);
+
+TEST(the_roster_follows_changes_and_survives_a_restart)
 {
     set_up(1 << W);
     struct blob *old = statemachine_roster(cluster_node(cluster, W)->sm);
@@ -90,9 +93,8 @@ START_TEST(the_roster_follows_changes_and_survives_a_restart)
     blob_unref(old);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_stale_roster_is_not_reported_as_the_leaders_view)
+TEST(a_stale_roster_is_not_reported_as_the_leaders_view)
 {
     struct client_op op;
     struct node_member members[MEMBERS_MAX];
@@ -113,9 +115,8 @@ START_TEST(a_stale_roster_is_not_reported_as_the_leaders_view)
     ck_assert_int_eq(op.err, OK);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_witness_restarts_after_any_roster_from_its_leader)
+TEST(a_witness_restarts_after_any_roster_from_its_leader)
 {
     for (uint64_t seed = 0; seed < 20; seed++) {
         struct hostile h;
@@ -139,9 +140,8 @@ START_TEST(a_witness_restarts_after_any_roster_from_its_leader)
         cluster_free(cluster);
     }
 }
-END_TEST
 
-START_TEST(a_witness_writes_once_a_minute_and_serves_no_keys)
+TEST(a_witness_writes_once_a_minute_and_serves_no_keys)
 {
     set_up(1 << W);
     cluster_hold_disk(cluster, W, true);
@@ -152,9 +152,8 @@ START_TEST(a_witness_writes_once_a_minute_and_serves_no_keys)
     ck_assert_int_eq(put(W), ERR_WITNESS);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_node_that_missed_writes_waits_for_the_other)
+TEST(a_node_that_missed_writes_waits_for_the_other)
 {
     set_up(1 << W);
     cluster_crash(cluster, b, 0);
@@ -174,9 +173,8 @@ START_TEST(a_node_that_missed_writes_waits_for_the_other)
     ck_assert_int_eq(put(b), OK);
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_second_witness_must_replace_the_first)
+TEST(a_second_witness_must_replace_the_first)
 {
     set_up(7 << W);
     ck_assert_int_eq(join(a, 0), ERR_BAD_REQUEST);
@@ -185,9 +183,8 @@ START_TEST(a_second_witness_must_replace_the_first)
     ck_assert_ptr_nonnull(cluster_removed(cluster, W));
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(a_wiped_witness_is_refused)
+TEST(a_wiped_witness_is_refused)
 {
     set_up(1 << W);
     cluster_crash(cluster, W, 0);
@@ -197,9 +194,8 @@ START_TEST(a_wiped_witness_is_refused)
     ck_assert_ptr_nonnull(cluster_refused(cluster, W));
     cluster_free(cluster);
 }
-END_TEST
 
-START_TEST(an_old_copy_of_a_witness_is_refused_even_if_a_heartbeat_comes_first)
+TEST(an_old_copy_of_a_witness_is_refused_even_if_a_heartbeat_comes_first)
 {
     set_up(1 << W);
     cluster_crash(cluster, b, 0);
@@ -219,7 +215,6 @@ START_TEST(an_old_copy_of_a_witness_is_refused_even_if_a_heartbeat_comes_first)
     ck_assert_ptr_nonnull(cluster_refused(cluster, W));
     cluster_free(cluster);
 }
-END_TEST
 
 static const struct snapshot_store_ops *real_ops;
 static bool may_discard;
@@ -265,34 +260,14 @@ static bool may_discard_after_absence(uint32_t witnesses, bool has_other_history
     return may_discard;
 }
 
-START_TEST(a_state_that_the_snapshot_includes_may_be_discarded_with_two_copies_too)
+TEST(a_state_that_the_snapshot_includes_may_be_discarded_with_two_copies_too)
 {
     ck_assert(may_discard_after_absence(1 << W | 1 << 3, false));
     ck_assert(may_discard_after_absence(1 << W, false));
 }
-END_TEST
 
-START_TEST(a_state_that_the_snapshot_may_lack_is_not_discarded)
+TEST(a_state_that_the_snapshot_may_lack_is_not_discarded)
 {
     ck_assert(!may_discard_after_absence(1 << W | 1 << 3, true));
     ck_assert(!may_discard_after_absence(1 << W, true));
-}
-END_TEST
-
-int main(void)
-{
-    const struct TTest *const tests[] = {
-        the_roster_follows_changes_and_survives_a_restart,
-        a_stale_roster_is_not_reported_as_the_leaders_view,
-        a_witness_restarts_after_any_roster_from_its_leader,
-        a_witness_writes_once_a_minute_and_serves_no_keys,
-        a_node_that_missed_writes_waits_for_the_other,
-        a_second_witness_must_replace_the_first,
-        a_wiped_witness_is_refused,
-        an_old_copy_of_a_witness_is_refused_even_if_a_heartbeat_comes_first,
-        a_state_that_the_snapshot_includes_may_be_discarded_with_two_copies_too,
-        a_state_that_the_snapshot_may_lack_is_not_discarded,
-    };
-    log_set_level(LOG_LEVEL_ERROR);
-    return fixture_main("node: witness", tests, sizeof tests / sizeof tests[0]);
 }

@@ -4,6 +4,7 @@
 #include "src/node/replication/apply_log.h"
 #include "tests/node/one_node.h"
 #include "tests/statemachine/statemachine_fixture.h"
+#include "tests/support/test.h"
 
 #include <holdfast/command_auth.h>
 #include <holdfast/command_header.h>
@@ -146,7 +147,9 @@ static struct kv_op list(uint32_t limit)
     return (struct kv_op){ KV_GET, SCOPE_PREFIX, slice_text("k"), .number = limit };
 }
 
-START_TEST(comparisons_and_lists_of_many_keys_end_at_a_limit)
+TEST_SETTINGS(.timeout_s = 300);
+
+TEST(comparisons_and_lists_of_many_keys_end_at_a_limit)
 {
     const struct kv_op reads[] = { guard(SCOPE_PREFIX, ASPECT_VERSION),
                                    guard(SCOPE_PREFIX, ASPECT_VALUE), list(PAGE_KEYS_MAX) };
@@ -157,9 +160,8 @@ START_TEST(comparisons_and_lists_of_many_keys_end_at_a_limit)
     EXPECT_WRITE(repeat(op_get("x"), reads[0], RANGES), ERR_TOO_LARGE, PROGRAM_READ_MAX);
     one_node_free(one);
 }
-END_TEST
 
-START_TEST(counts_numbers_and_claims_end_at_the_limit)
+TEST(counts_numbers_and_claims_end_at_the_limit)
 {
     struct kv_op count = guard(SCOPE_PREFIX, ASPECT_COUNT);
     struct kv_op claim = { KV_POP, SCOPE_PREFIX, slice_text("k"), .to = slice_text("c"), .lease = LEASE };
@@ -180,10 +182,9 @@ START_TEST(counts_numbers_and_claims_end_at_the_limit)
     EXPECT_WRITE(repeat(claim, claim, RANGES), ERR_TOO_LARGE, PROGRAM_READ_MAX);
     one_node_free(one);
 }
-END_TEST
 
 /* An ordinary entry may count little, so it must not read more than it counts. */
-START_TEST(a_comparison_reads_no_key_after_the_one_that_decides_it)
+TEST(a_comparison_reads_no_key_after_the_one_that_decides_it)
 {
     struct kv_op guards[] = { guard(SCOPE_PREFIX, ASPECT_COUNT), guard(SCOPE_PREFIX, ASPECT_VERSION),
                               guard(SCOPE_PREFIX, ASPECT_VALUE) };
@@ -194,9 +195,8 @@ START_TEST(a_comparison_reads_no_key_after_the_one_that_decides_it)
         EXPECT_WRITE(repeat(op_set("x", ""), guards[i], RANGES), OK, (RANGES + 2) * 2 * SEARCH);
     one_node_free(one);
 }
-END_TEST
 
-START_TEST(the_longest_programs_cost_in_proportion_to_their_steps)
+TEST(the_longest_programs_cost_in_proportion_to_their_steps)
 {
     const struct kv_op append = { KV_APPEND, SCOPE_PREFIX, .key = slice_text("q") };
     const struct kv_op add = { KV_ADD, .key = slice_text("n"), .number = 1, .has_max = true, .max = BATCH_OPS_MAX - 1 };
@@ -210,9 +210,8 @@ START_TEST(the_longest_programs_cost_in_proportion_to_their_steps)
     EXPECT_WRITE(batch_of(ops, BATCH_OPS_MAX), ERR_TOO_LARGE, 2 * PROGRAM_READ_MAX);
     one_node_free(one);
 }
-END_TEST
 
-START_TEST(comparisons_of_the_largest_value_end_at_the_limit)
+TEST(comparisons_of_the_largest_value_end_at_the_limit)
 {
     static char value[VALUE_SIZE_MAX + 1];
     start();
@@ -222,9 +221,8 @@ START_TEST(comparisons_of_the_largest_value_end_at_the_limit)
                  ERR_TOO_LARGE, PROGRAM_READ_MAX + WORK_SLICE);
     one_node_free(one);
 }
-END_TEST
 
-START_TEST(deleted_keys_are_not_visited_for_each_range)
+TEST(deleted_keys_are_not_visited_for_each_range)
 {
     start();
     fill(KEYS, 0);
@@ -235,9 +233,8 @@ START_TEST(deleted_keys_are_not_visited_for_each_range)
     EXPECT_WRITE(repeat(op_delete("x"), guard(SCOPE_PREFIX, ASPECT_VERSION), RANGES), OK, KEYS);
     one_node_free(one);
 }
-END_TEST
 
-START_TEST(reverts_and_revocations_cost_in_proportion_to_their_keys)
+TEST(reverts_and_revocations_cost_in_proportion_to_their_keys)
 {
     struct kv_op revert = { KV_REVERT, .scope = SCOPE_PREFIX };
     start();
@@ -251,9 +248,8 @@ START_TEST(reverts_and_revocations_cost_in_proportion_to_their_keys)
     ck_assert_uint_eq(statemachine_keys(node->sm), KEYS);
     one_node_free(one);
 }
-END_TEST
 
-START_TEST(touches_and_kept_leases_cost_in_proportion_to_their_operations)
+TEST(touches_and_kept_leases_cost_in_proportion_to_their_operations)
 {
     start();
     for (int round = 0; round < 3; round++) {
@@ -265,7 +261,6 @@ START_TEST(touches_and_kept_leases_cost_in_proportion_to_their_operations)
     }
     one_node_free(one);
 }
-END_TEST
 
 /* Gives "user" the most permissions, each for one of the first keys. */
 static void permit_each_key(void)
@@ -303,7 +298,7 @@ static clock_t time_to_authorize(uint32_t key)
 }
 
 /* Permissions are in memory, so the store cannot count this.  A scan for each step makes the factor several hundred. */
-START_TEST(the_longest_program_finds_the_last_permission_as_fast_as_the_first)
+TEST(the_longest_program_finds_the_last_permission_as_fast_as_the_first)
 {
     start();
     permit_each_key();
@@ -312,9 +307,8 @@ START_TEST(the_longest_program_finds_the_last_permission_as_fast_as_the_first)
     ck_assert_int_le(last, 20 * first + CLOCKS_PER_SEC / 100);
     one_node_free(one);
 }
-END_TEST
 
-START_TEST(a_program_authorizes_a_lease_once)
+TEST(a_program_authorizes_a_lease_once)
 {
     start();
     fill(BATCH_OPS_ORDINARY, LEASE);
@@ -324,7 +318,6 @@ START_TEST(a_program_authorizes_a_lease_once)
     blob_unref(puts);
     one_node_free(one);
 }
-END_TEST
 
 static struct blob *put_megabyte(const char *key)
 {
@@ -332,7 +325,7 @@ static struct blob *put_megabyte(const char *key)
     return program_of(op_set(key, memset(value, 'v', sizeof value - 1)));
 }
 
-START_TEST(a_program_that_fails_late_has_changed_little)
+TEST(a_program_that_fails_late_has_changed_little)
 {
     const struct kv_op copy = { KV_SET, .key = slice_text("kz"), .condition = CONDITION_EXISTS,
                                 .keep_value = true };
@@ -345,9 +338,8 @@ START_TEST(a_program_that_fails_late_has_changed_little)
     EXPECT_WRITE(repeat(op_delete_prefix("k"), list(1), 20), OK, KEYS * PER_KEY);
     one_node_free(one);
 }
-END_TEST
 
-START_TEST(writes_behind_a_put_in_flight_are_measured_and_applied_once)
+TEST(writes_behind_a_put_in_flight_are_measured_and_applied_once)
 {
     enum { TXNS = 8 };
     static struct op writes[TXNS + 2];
@@ -374,9 +366,8 @@ START_TEST(writes_behind_a_put_in_flight_are_measured_and_applied_once)
     blob_unref(txn);
     one_node_free(one);
 }
-END_TEST
 
-START_TEST(all_kinds_of_work_together_share_one_budget)
+TEST(all_kinds_of_work_together_share_one_budget)
 {
     enum { EACH = 16 };
     static struct op reads[EACH][5];
@@ -410,7 +401,6 @@ START_TEST(all_kinds_of_work_together_share_one_budget)
     }
     one_node_free(one);
 }
-END_TEST
 
 /* ---- levels and patterns */
 
@@ -437,7 +427,7 @@ static void expect_level(struct list_query query, uint64_t revision, uint64_t n,
 }
 
 /* HOLDFAST_TREE_KEYS sets the size of the tree. */
-START_TEST(one_level_of_ten_folders_costs_about_ten_gets)
+TEST(one_level_of_ten_folders_costs_about_ten_gets)
 {
     enum { FOLDERS = 10, BATCH = 1000 };
     static char keys[BATCH][24];
@@ -470,10 +460,9 @@ START_TEST(one_level_of_ten_folders_costs_about_ten_gets)
     expect_level((struct list_query){ 0 }, past, FOLDERS, 2 * gets);
     one_node_free(one);
 }
-END_TEST
 
 /* Matching reads nothing from the store, so the iterations show whether it is charged. */
-START_TEST(the_slowest_pattern_is_matched_in_slices)
+TEST(the_slowest_pattern_is_matched_in_slices)
 {
     enum { LONG_KEYS = 128, UNITS = LONG_KEYS * KEY_SIZE_MAX / 16 * (PATTERN_SIZE_MAX / 64) };
     static char keys[LONG_KEYS][KEY_SIZE_MAX + 1], text[PATTERN_SIZE_MAX];
@@ -501,10 +490,9 @@ START_TEST(the_slowest_pattern_is_matched_in_slices)
     }
     one_node_free(one);
 }
-END_TEST
 
 /* Each permission is a leap. */
-START_TEST(a_level_visits_only_what_the_most_permissions_allow)
+TEST(a_level_visits_only_what_the_most_permissions_allow)
 {
     enum { PERMISSIONS = TOKEN_ROLES_MAX * ROLE_PERMISSIONS_MAX };
     start();
@@ -519,10 +507,9 @@ START_TEST(a_level_visits_only_what_the_most_permissions_allow)
     op_clear(&op);
     one_node_free(one);
 }
-END_TEST
 
 /* More watches are woken than an iteration serves, so scans find most of them awake. */
-START_TEST(watches_end_on_time_while_their_pattern_rejects_every_change)
+TEST(watches_end_on_time_while_their_pattern_rejects_every_change)
 {
     enum { WATCHES = 2000, WRITES_MAX = 100 };
     static struct op watches[WATCHES];
@@ -550,29 +537,4 @@ START_TEST(watches_end_on_time_while_their_pattern_rejects_every_change)
         op_clear(&watches[i]);
     }
     one_node_free(one);
-}
-END_TEST
-
-int main(void)
-{
-    const TTest *const tests[] = {
-        comparisons_and_lists_of_many_keys_end_at_a_limit,
-        comparisons_of_the_largest_value_end_at_the_limit,
-        counts_numbers_and_claims_end_at_the_limit,
-        a_comparison_reads_no_key_after_the_one_that_decides_it,
-        the_longest_programs_cost_in_proportion_to_their_steps,
-        deleted_keys_are_not_visited_for_each_range,
-        reverts_and_revocations_cost_in_proportion_to_their_keys,
-        touches_and_kept_leases_cost_in_proportion_to_their_operations,
-        the_longest_program_finds_the_last_permission_as_fast_as_the_first,
-        a_program_authorizes_a_lease_once,
-        a_program_that_fails_late_has_changed_little,
-        writes_behind_a_put_in_flight_are_measured_and_applied_once,
-        all_kinds_of_work_together_share_one_budget,
-        one_level_of_ten_folders_costs_about_ten_gets,
-        the_slowest_pattern_is_matched_in_slices,
-        a_level_visits_only_what_the_most_permissions_allow,
-        watches_end_on_time_while_their_pattern_rejects_every_change,
-    };
-    return run_tests("work", tests, sizeof tests / sizeof tests[0], 300);
 }

@@ -15,20 +15,19 @@
  *     HOLDFAST_WORK_SEED=N     the first seed; the default is 1
  *     HOLDFAST_WORK_DRAWS=N    how many seeds to try for each kind and dataset
  *     HOLDFAST_WORK_KIND=TEXT  only the kinds whose name contains this; prints each measurement
- *     CK_RUN_CASE=NAME         only the dataset of this name */
+ *     HOLDFAST_WORK_DATA=NAME  only the dataset of this name */
 #include "reference_loop.h"
 #include "request_kinds.h"
+#include "tests/support/test.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/checksum.h>
 
-#include <check.h>
 #include <malloc.h>
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
-#include <unistd.h>
 
 enum {
     SLOWNESS_MAX = 8, /* of a unit, compared with the reference loop.  Most kinds have 0.3 to 2 */
@@ -49,7 +48,6 @@ enum {
     /* What an ordinary entry may cost, beyond a plain batch of its size. */
     UNITS_PER_ORDINARY_ENTRY = PAGE_BYTES_MAX / 256,
 
-    EXIT_SKIPPED = 77,
 };
 
 struct measurement {
@@ -285,11 +283,33 @@ static bool check_draw(const struct request_kind *kind, struct dataset *data, ui
     return complaint == NULL;
 }
 
-START_TEST(units_of_work_predict_the_time_of_each_kind_of_request)
+/* The first touch of a page takes ten times as long on some virtual machines as on others.  With
+ * this, a second attempt reuses the pages of the first. */
+static void keep_freed_memory(void)
+{
+#ifdef __GLIBC__
+    mallopt(M_MMAP_MAX, 0);
+    mallopt(M_TRIM_THRESHOLD, INT32_MAX);
+#endif
+}
+
+static void prepare_process(void)
+{
+    test_keep_files_in_ram();
+    keep_freed_memory();
+}
+
+TEST_SETTINGS(.before_all = prepare_process, .timeout_s = 600, .skip_reason = reference_unfit_reason());
+
+LOOP_TEST(units_of_work_predict_the_time_of_each_kind_of_request, 0, N_DATASET_SHAPES)
 {
     const char *only = getenv("HOLDFAST_WORK_KIND");
     uint64_t first_seed = number_from_environment("HOLDFAST_WORK_SEED", 1);
     uint64_t draws = number_from_environment("HOLDFAST_WORK_DRAWS", 1);
+    const char *only_dataset = getenv("HOLDFAST_WORK_DATA");
+    if (only_dataset != NULL && strcmp(only_dataset, DATASET_SHAPES[_i].name) != 0)
+        return;
+
     unsigned failures = 0;
     for (uint64_t seed = first_seed; seed < first_seed + draws; seed++) {
         struct dataset data;
@@ -301,38 +321,4 @@ START_TEST(units_of_work_predict_the_time_of_each_kind_of_request)
     }
     ck_assert_msg(failures == 0, "%u draws exceed a limit: unit and iteration at most %d, put at most %d",
                   failures, SLOWNESS_MAX, PUT_DELAY_MAX);
-}
-END_TEST
-
-/* The first touch of a page takes ten times as long on some virtual machines as on others.  With
- * this, a second attempt reuses the pages of the first. */
-static void keep_freed_memory(void)
-{
-#ifdef __GLIBC__
-    mallopt(M_MMAP_MAX, 0);
-    mallopt(M_TRIM_THRESHOLD, INT32_MAX);
-#endif
-}
-
-int main(void)
-{
-    if (reference_unfit_reason() != NULL) {
-        printf("skipped: %s\n", reference_unfit_reason());
-        return EXIT_SKIPPED;
-    }
-    if (access("/dev/shm", W_OK) == 0)
-        setenv("TMPDIR", "/dev/shm", 0);
-    keep_freed_memory();
-    Suite *suite = suite_create("work units");
-    for (int i = 0; i < (int)N_DATASET_SHAPES; i++) {
-        TCase *tcase = tcase_create(DATASET_SHAPES[i].name);
-        tcase_set_timeout(tcase, 600);
-        tcase_add_loop_test(tcase, units_of_work_predict_the_time_of_each_kind_of_request, i, i + 1);
-        suite_add_tcase(suite, tcase);
-    }
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

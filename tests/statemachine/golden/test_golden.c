@@ -7,6 +7,7 @@
  * With HOLDFAST_REWRITE=1 a missing file is written.  An existing one is never replaced, and that of
  * a released version must never be removed. */
 #include "golden_run.h"
+#include "tests/support/test.h"
 
 #include <holdfast/cluster_version.h>
 
@@ -64,7 +65,9 @@ static void compare(const char *path, char *found)
     ck_assert_msg(differences == 0, "the lines above differ from %s: this change needs a new cluster version", path);
 }
 
-START_TEST(each_cluster_version_computes_what_it_always_has)
+TEST_SETTINGS(.timeout_s = 900);
+
+TEST(each_cluster_version_computes_what_it_always_has)
 {
     static char found[FILE_MAX];
     char path[4096];
@@ -79,11 +82,4 @@ START_TEST(each_cluster_version_computes_what_it_always_has)
         compare(path, found);
     }
     expect_each_type_applied();
-}
-END_TEST
-
-int main(void)
-{
-    const TTest *const tests[] = { each_cluster_version_computes_what_it_always_has };
-    return run_tests("golden", tests, 1, 900);
 }

@@ -6,9 +6,10 @@
  * on any of that (B50).
  *
  * HOLDFAST_MODEL_SEEDS sets the number of runs; a failure names the seed that repeats it. */
+#include "tests/statemachine/model/kv_check_past.h"
 #include "tests/statemachine/statemachine_fixture.h"
 #include "tests/storage/harness.h"
-#include "tests/statemachine/model/kv_check_past.h"
+#include "tests/support/test.h"
 
 #include <holdfast/checksum.h>
 #include <holdfast/command_header.h>
@@ -704,26 +705,25 @@ static void run_seeds(enum kind kind, bool tiny_budgets, uint64_t share)
     EXPECT(seen.levels > 0 && seen.patterns > 0 && seen.readers > 0);
 }
 
-START_TEST(replicas_match_the_model)
+TEST_SETTINGS(.before_all = test_log_errors_only, .timeout_s = 300 + 5 * (double)number_from("HOLDFAST_MODEL_SEEDS", 0));
+
+TEST(replicas_match_the_model)
 {
     run_seeds(KIND_MEMORY, false, 1);
 }
-END_TEST
 
-START_TEST(replicas_match_the_model_with_a_budget_of_one)
+TEST(replicas_match_the_model_with_a_budget_of_one)
 {
     run_seeds(KIND_MEMORY, true, 3);
 }
-END_TEST
 
-START_TEST(replicas_match_the_model_on_lmdb)
+TEST(replicas_match_the_model_on_lmdb)
 {
     run_seeds(KIND_LMDB, false, 12);
 }
-END_TEST
 
 /* The patterns are made from their keys, so that many match, and have states in several words. */
-START_TEST(patterns_of_any_length_match_as_in_the_model)
+TEST(patterns_of_any_length_match_as_in_the_model)
 {
     enum { TRIALS = 2000 };
     static struct pattern pattern;
@@ -752,18 +752,4 @@ START_TEST(patterns_of_any_length_match_as_in_the_model)
         matched += matches;
     }
     EXPECT(matched > TRIALS / 4 && matched < TRIALS * 9 / 10);
-}
-END_TEST
-
-int main(void)
-{
-    const TTest *const tests[] = {
-        replicas_match_the_model,
-        replicas_match_the_model_with_a_budget_of_one,
-        replicas_match_the_model_on_lmdb,
-        patterns_of_any_length_match_as_in_the_model,
-    };
-    log_set_level(LOG_LEVEL_ERROR);
-    double timeout = 300 + 5 * (double)number_from("HOLDFAST_MODEL_SEEDS", 0);
-    return run_tests("against the model", tests, sizeof tests / sizeof tests[0], timeout);
 }
