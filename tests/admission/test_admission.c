@@ -14,6 +14,8 @@
 
 static char why[WHY_MAX];
 
+static char directory[] = "/tmp/holdfast-auth-XXXXXX", path[64], audit[64];
+
 static void make_directory(void)
 {
     if (mkdtemp(directory) == NULL) {
@@ -55,14 +57,15 @@ TEST(an_authorization_header_is_bearer_or_basic)
         { "Digest 0123456789abcdef", NULL, NULL },
         { "BearerX 0123456789abcdef", NULL, NULL },
         { "Basic cm9vdDowMTIzNDU2Nzg5YWJjZGVm=", NULL, NULL },
-        { "Basic MDEyMzQ1Njc4OWFiY2RlZg==", NULL, NULL },         /* no colon */
-        { "Basic cm8AdDowMTIzNDU2Nzg5YWJjZGVm", NULL, NULL },     /* NUL in the name */
-        { "Basic cm9vdDowMTIzNDU2Nzg5YWJjZGUA", NULL, NULL },     /* and in the token */
+        { "Basic MDEyMzQ1Njc4OWFiY2RlZg==", NULL, NULL },     /* no colon */
+        { "Basic cm8AdDowMTIzNDU2Nzg5YWJjZGVm", NULL, NULL }, /* NUL in the name */
+        { "Basic cm9vdDowMTIzNDU2Nzg5YWJjZGUA", NULL, NULL }, /* and in the token */
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct authorization parsed;
         bool good = credential_read(cases[i].header, &parsed, why);
-        ck_assert_msg(good == (cases[i].secret != NULL), "\"%s\": %s", cases[i].header, good ? "accepted" : why);
+        ck_assert_msg(good == (cases[i].secret != NULL), "\"%s\": %s", cases[i].header,
+                      good ? "accepted" : why);
         if (good) {
             ck_assert_str_eq(parsed.name, cases[i].name);
             ck_assert_str_eq(parsed.secret, cases[i].secret);
@@ -121,7 +124,8 @@ TEST(a_login_token_expires_when_unused_and_cannot_be_altered)
         text[i] = original;
     }
     text[TOKEN_TEXT_SIZE] = '\0'; /* its public key as the secret of a token that never expires */
-    ck_assert(!identify_login(admission, text, &altered) || !auth_same_digest(altered.digest, user.digest));
+    ck_assert(!identify_login(admission, text, &altered) ||
+              !auth_same_digest(altered.digest, user.digest));
     admission_close(admission);
     admission_close(other);
 }
@@ -173,8 +177,6 @@ TEST(a_new_token_is_recognised_by_its_text)
 
 /* ---- root tokens */
 
-static char directory[] = "/tmp/holdfast-auth-XXXXXX", path[64], audit[64];
-
 static void write_file(const char *text, mode_t mode)
 {
     char fresh[80];
@@ -184,10 +186,13 @@ static void write_file(const char *text, mode_t mode)
     ck_assert(chmod(fresh, mode) == 0 && rename(fresh, path) == 0);
 }
 
-static enum credential_kind kind_of(struct admission *admission, const char *authorization, uint64_t now_ms)
+static enum credential_kind kind_of(struct admission *admission, const char *authorization,
+                                    uint64_t now_ms)
 {
     struct credential credential;
-    return admission_identify(admission, authorization, NULL, now_ms, &credential, why) ? credential.kind : CREDENTIAL_UNCHECKED;
+    return admission_identify(admission, authorization, NULL, now_ms, &credential, why)
+               ? credential.kind
+               : CREDENTIAL_UNCHECKED;
 }
 
 TEST(root_tokens_can_be_rotated_without_downtime)
@@ -197,19 +202,22 @@ TEST(root_tokens_can_be_rotated_without_downtime)
     write_file("# the first\n0123456789abcdef-old\n", 0600);
     ck_assert_msg(admission_open(&config, &admission, why), "%s", why);
     ck_assert_int_eq(kind_of(admission, "Bearer 0123456789abcdef-old", 10000), CREDENTIAL_ROOT);
-    ck_assert_int_eq(kind_of(admission, "Bearer 0123456789abcdef-new", 10000), CREDENTIAL_UNCHECKED);
+    ck_assert_int_eq(kind_of(admission, "Bearer 0123456789abcdef-new", 10000),
+                     CREDENTIAL_UNCHECKED);
     write_file("0123456789abcdef-new\r\n0123456789abcdef-old", 0600);
     ck_assert_int_eq(kind_of(admission, "Bearer 0123456789abcdef-new", 11000), CREDENTIAL_ROOT);
     ck_assert_int_eq(kind_of(admission, "Bearer 0123456789abcdef-old", 11000), CREDENTIAL_ROOT);
     write_file("0123456789abcdef-new\n", 0600);
     ck_assert(admission_reload(admission, why));
-    ck_assert_int_eq(kind_of(admission, "Bearer 0123456789abcdef-old", 11001), CREDENTIAL_UNCHECKED);
+    ck_assert_int_eq(kind_of(admission, "Bearer 0123456789abcdef-old", 11001),
+                     CREDENTIAL_UNCHECKED);
     write_file("short\n", 0600); /* an invalid file keeps the old tokens */
     ck_assert_int_eq(kind_of(admission, "Bearer 0123456789abcdef-new", 13000), CREDENTIAL_ROOT);
     ck_assert(!admission_reload(admission, why));
     ck_assert_ptr_nonnull(strstr(why, "holdfast keygen"));
     write_file("# none is left\n", 0600); /* the last can be taken back, too */
-    ck_assert_int_eq(kind_of(admission, "Bearer 0123456789abcdef-new", 15000), CREDENTIAL_UNCHECKED);
+    ck_assert_int_eq(kind_of(admission, "Bearer 0123456789abcdef-new", 15000),
+                     CREDENTIAL_UNCHECKED);
     ck_assert(admission_reload(admission, why));
     admission_close(admission);
 }
@@ -230,7 +238,8 @@ TEST(a_bad_root_token_file_is_refused_with_a_hint)
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         write_file(cases[i].text, 0600);
         ck_assert(!admission_open(&config, &admission, why));
-        ck_assert_msg(strstr(why, cases[i].help) != NULL && strstr(why, "01234") == NULL, "%s", why);
+        ck_assert_msg(strstr(why, cases[i].help) != NULL && strstr(why, "01234") == NULL, "%s",
+                      why);
     }
     const mode_t writable[] = { 0660, 0602, 0666 };
     for (size_t i = 0; i < sizeof writable / sizeof writable[0]; i++) {
@@ -254,7 +263,8 @@ TEST(a_rate_limit_allows_a_burst_and_then_a_steady_rate)
     ck_assert(wait > 0 && wait <= 101);
     ck_assert(rate_limiter_wait_ms(limiter, 8, 5000) == 0); /* another sender */
     ck_assert(rate_limiter_wait_ms(limiter, 7, 5000 + wait) == 0);
-    rate_limiter_charge(limiter, 7, 100, 5000 + wait); /* a large one passes, and is paid for later */
+    rate_limiter_charge(limiter, 7, 100,
+                        5000 + wait); /* a large one passes, and is paid for later */
     wait = rate_limiter_wait_ms(limiter, 7, 6000);
     ck_assert(wait > 8000 && wait < 10000);
     rate_limiter_charge(limiter, 7, UINT64_MAX, 6000);
@@ -285,7 +295,8 @@ TEST(addresses_of_one_subnet_share_a_rate_limit)
     ck_assert(admission_open(&(struct admission_config){ .identity_rate = 1 }, &admission, why));
     ck_assert(sender_at(admission, "10.0.0.1") == sender_at(admission, "::ffff:10.0.0.1"));
     ck_assert(sender_at(admission, "10.0.0.1") != sender_at(admission, "10.0.0.2"));
-    ck_assert(sender_at(admission, "2001:db8:1:2::1") == sender_at(admission, "2001:db8:1:2:ffff::9"));
+    ck_assert(sender_at(admission, "2001:db8:1:2::1") ==
+              sender_at(admission, "2001:db8:1:2:ffff::9"));
     ck_assert(sender_at(admission, "2001:db8:1:2::1") != sender_at(admission, "2001:db8:1:3::1"));
     ck_assert(sender_at(admission, "fe80::1%eth0") == sender_at(admission, "fe80::2"));
     admission_close(admission);
@@ -412,10 +423,14 @@ TEST(excess_refusals_are_counted_instead_of_logged)
 TEST(a_full_disk_does_not_block_the_audit_log_callers)
 {
     struct admission *admission;
-    ck_assert(admission_open(&(struct admission_config){ .audit_log = "/dev/full" }, &admission, why));
+    ck_assert(
+        admission_open(&(struct admission_config){ .audit_log = "/dev/full" }, &admission, why));
     for (int i = 0; i < 200 * 1000; i++)
-        admission_audit(admission, slice_text("{\"what\":\"a line that finds no place on the disk of this machine\"}\n"));
+        admission_audit(
+            admission,
+            slice_text("{\"what\":\"a line that finds no place on the disk of this machine\"}\n"));
     admission_close(admission);
-    ck_assert(!admission_open(&(struct admission_config){ .audit_log = "/nowhere/audit" }, &admission, why));
+    ck_assert(!admission_open(&(struct admission_config){ .audit_log = "/nowhere/audit" },
+                              &admission, why));
     ck_assert_ptr_nonnull(strstr(why, "/nowhere/audit"));
 }

@@ -23,18 +23,18 @@ struct node *fake_node_new(void)
     snprintf(node->identity.name, sizeof node->identity.name, "node1");
     node->identity.id = node->members[0].id;
     node->identity.cluster = 0xabcdef;
-    node->status = (struct node_status) { .id = 0x1001,
-                                          .leader = 0x1002,
-                                          .role = RAFT_FOLLOWER,
-                                          .term = 7,
-                                          .commit = 40,
-                                          .applied = 39,
-                                          .first = 2,
-                                          .last = 41,
-                                          .durable = 30,
-                                          .revision = 58,
-                                          .keys = 5,
-                                          .leader_silence_ms = 12 };
+    node->status = (struct node_status){ .id = 0x1001,
+                                         .leader = 0x1002,
+                                         .role = RAFT_FOLLOWER,
+                                         .term = 7,
+                                         .commit = 40,
+                                         .applied = 39,
+                                         .first = 2,
+                                         .last = 41,
+                                         .durable = 30,
+                                         .revision = 58,
+                                         .keys = 5,
+                                         .leader_silence_ms = 12 };
     snprintf(node->status.leader_http, sizeof node->status.leader_http, "10.0.0.2:8001");
     return node;
 }
@@ -73,7 +73,8 @@ static void finish(struct node *node, struct op *op)
 static void read_copy(struct node *node, struct op *op)
 {
     struct backup_read_op *read = &op->backup_read;
-    ASSERT(read->id != 0 && read->id <= node->n_copies && read->offset + read->size <= node->copy.size);
+    ASSERT(read->id != 0 && read->id <= node->n_copies &&
+           read->offset + read->size <= node->copy.size);
     if (node->err == OK) {
         read->bytes = blob_new(read->size);
         for (size_t i = 0; i < read->size; i++)
@@ -93,7 +94,8 @@ void node_submit(struct node *node, struct op *op)
     } else if (op->type == OP_BACKUP_CLOSE) {
         node->n_dropped++;
         complete(node, op, OK);
-    } else if (op->at_leader && node->status.role != RAFT_LEADER && node->status.leader_http[0] != '\0') {
+    } else if (op->at_leader && node->status.role != RAFT_LEADER &&
+               node->status.leader_http[0] != '\0') {
         op->elsewhere = true;
         complete(node, op, ERR_NO_LEADER);
     } else {

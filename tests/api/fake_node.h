@@ -24,7 +24,8 @@ struct node {
     struct snapshot_info copy;
     uint32_t n_copies, n_parts, n_dropped;
 
-    /* what was submitted, without what ends at once: OP_STATUS, parts of copies, what belongs to the leader */
+    /* what was submitted, without what ends at once: OP_STATUS, parts of copies, what belongs to
+     * the leader */
     uint32_t n_submitted;
     struct op *kept[16];
     uint32_t n_kept;

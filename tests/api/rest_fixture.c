@@ -58,7 +58,7 @@ void rest_init(struct rest *rest, const struct rest_backend *backend,
     rest->backend = *backend;
     rest->base = event_base_new();
     ck_assert(event_base_priority_init(rest->base, 2) == 0);
-    rest->config = (struct api_config) {
+    rest->config = (struct api_config){
         .listen = "127.0.0.1:0",
         .default_timeout_ms = 5000,
         .max_timeout_ms = 60000,
@@ -136,7 +136,7 @@ static int connect_to(const struct rest *rest)
     address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
     ck_assert_int_eq(connect(fd, (struct sockaddr *)&address, sizeof address), 0);
     ck_assert_int_eq(fcntl(fd, F_SETFL, O_NONBLOCK), 0);
-    ck_assert_int_eq(setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int) { 1 }, sizeof(int)), 0);
+    ck_assert_int_eq(setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int)), 0);
     secure_connect(fd);
     return fd;
 }
@@ -259,7 +259,7 @@ const struct rest_response *rest_end(struct rest *rest)
 }
 
 const struct rest_response *rest_request(struct rest *rest, const char *method, const char *target,
-                                   const char *headers, struct slice body)
+                                         const char *headers, struct slice body)
 {
     rest_begin(rest, method, target, headers, body);
     return rest_end(rest);
@@ -329,8 +329,8 @@ void rest_expect_body(const struct rest_response *response, int status, const ch
     bool json = strcmp(rest_header(response, "Content-Type"), "application/json") == 0;
 
     rest_expect(response, status);
-    ck_assert_msg(same && strcmp(response->body + size, json ? "\n" : "") == 0, "expected %s\ngot %s",
-                  body, response->body);
+    ck_assert_msg(same && strcmp(response->body + size, json ? "\n" : "") == 0,
+                  "expected %s\ngot %s", body, response->body);
 }
 
 const cJSON *rest_member(const struct rest_response *response, const char *name)

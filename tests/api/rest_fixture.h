@@ -1,6 +1,6 @@
-/* rest_fixture.h - one server on a port of its own, and a client in the same thread: each step turns the
- * server's loop a little and moves what the sockets take and give.  Nothing sleeps blindly; all
- * that waits has a deadline and fails the test at it. */
+/* rest_fixture.h - one server on a port of its own, and a client in the same thread: each step
+ * turns the server's loop a little and moves what the sockets take and give.  Nothing sleeps
+ * blindly; all that waits has a deadline and fails the test at it. */
 #ifndef TESTS_SUPPORT_REST_H
 #define TESTS_SUPPORT_REST_H
 
@@ -50,7 +50,7 @@ void rest_stop(struct rest *rest);
  * Content-Length is added for a body whose data is not NULL.  The response lives until the next
  * request or rest_fini. */
 const struct rest_response *rest_request(struct rest *rest, const char *method, const char *target,
-                                   const char *headers, struct slice body);
+                                         const char *headers, struct slice body);
 const struct rest_response *rest_get(struct rest *rest, const char *target);
 const struct rest_response *rest_put(struct rest *rest, const char *target, const char *body);
 const struct rest_response *rest_delete(struct rest *rest, const char *target);

@@ -7,14 +7,16 @@
 
 static const struct browser_rules rules = { .own_addr = "db.example.com:8001",
                                             .hosts = "lb.example.net,.cluster.local",
-                                            .origins = "https://app.example.com,http://localhost:3000" };
+                                            .origins =
+                                                "https://app.example.com,http://localhost:3000" };
 
 static bool may(struct browser_headers headers)
 {
     struct problem problem = { 0 };
     bool allowed = cross_origin_allows_request(&rules, &headers, &problem);
     ck_assert(allowed == (problem.message[0] == '\0'));
-    ck_assert(allowed || (problem.err == ERR_FORBIDDEN && strstr(problem.message, "--allow-") != NULL));
+    ck_assert(allowed ||
+              (problem.err == ERR_FORBIDDEN && strstr(problem.message, "--allow-") != NULL));
     return allowed;
 }
 
@@ -41,8 +43,10 @@ TEST(the_host_is_checked_only_where_rebinding_is_possible)
     ck_assert(may((struct browser_headers){ .host = evil, .needs_origin = true }));
     ck_assert(!may((struct browser_headers){ .host = evil, .needs_origin = true, .origin = page }));
     ck_assert(may((struct browser_headers){ .host = evil, .tls = true }));
-    ck_assert(may((struct browser_headers){ .host = evil, .tls = true, .forwarded_proto = "https" }));
-    ck_assert(!may((struct browser_headers){ .host = evil, .tls = true, .forwarded_proto = "http" }));
+    ck_assert(
+        may((struct browser_headers){ .host = evil, .tls = true, .forwarded_proto = "https" }));
+    ck_assert(
+        !may((struct browser_headers){ .host = evil, .tls = true, .forwarded_proto = "http" }));
     ck_assert(!may((struct browser_headers){ .host = evil, .forwarded_proto = "https" }));
     ck_assert(!may((struct browser_headers){ .host = "localhost", .tls = true, .origin = page }));
     ck_assert(may((struct browser_headers){ .host = "etcd.apps.svc:2379" }));
@@ -56,29 +60,43 @@ TEST(allowed_host_names_are_served)
 {
     ck_assert(may((struct browser_headers){ .host = "DB.example.com:8001" }));
     ck_assert(may((struct browser_headers){ .host = "lb.example.net" }));
-    ck_assert(may((struct browser_headers){ .host = "holdfast-0.holdfast.default.svc.cluster.local:8001" }));
+    ck_assert(may(
+        (struct browser_headers){ .host = "holdfast-0.holdfast.default.svc.cluster.local:8001" }));
 }
 
 TEST(pages_of_other_origins_are_refused)
 {
-    ck_assert(!may((struct browser_headers){ .host = "localhost:8001", .origin = "https://evil.org" }));
+    ck_assert(
+        !may((struct browser_headers){ .host = "localhost:8001", .origin = "https://evil.org" }));
     ck_assert(!may((struct browser_headers){ .host = "localhost:8001", .origin = "null" }));
-    ck_assert(!may((struct browser_headers){ .host = "localhost:8001", .origin = "http://localhost:80" }));
-    ck_assert(!may((struct browser_headers){ .host = "localhost:8001", .fetch_site = "cross-site",
-                                             .fetch_mode = "no-cors", .reads = true }));
-    ck_assert(!may((struct browser_headers){ .host = "localhost:8001", .fetch_site = "same-site",
-                                             .fetch_mode = "cors", .reads = true }));
-    ck_assert(!may((struct browser_headers){ .host = "localhost:8001", .fetch_site = "cross-site",
+    ck_assert(!may(
+        (struct browser_headers){ .host = "localhost:8001", .origin = "http://localhost:80" }));
+    ck_assert(!may((struct browser_headers){ .host = "localhost:8001",
+                                             .fetch_site = "cross-site",
+                                             .fetch_mode = "no-cors",
+                                             .reads = true }));
+    ck_assert(!may((struct browser_headers){ .host = "localhost:8001",
+                                             .fetch_site = "same-site",
+                                             .fetch_mode = "cors",
+                                             .reads = true }));
+    ck_assert(!may((struct browser_headers){ .host = "localhost:8001",
+                                             .fetch_site = "cross-site",
                                              .fetch_mode = "navigate" })); /* a form */
 }
 
 TEST(same_origin_allowed_origins_and_links_are_served)
 {
-    ck_assert(may((struct browser_headers){ .host = "localhost:8001", .origin = "http://localhost:8001" }));
-    ck_assert(may((struct browser_headers){ .host = "localhost:8001", .origin = "http://localhost:3000" }));
-    ck_assert(may((struct browser_headers){ .host = "localhost:8001", .origin = "https://app.example.com",
+    ck_assert(may(
+        (struct browser_headers){ .host = "localhost:8001", .origin = "http://localhost:8001" }));
+    ck_assert(may(
+        (struct browser_headers){ .host = "localhost:8001", .origin = "http://localhost:3000" }));
+    ck_assert(may((struct browser_headers){ .host = "localhost:8001",
+                                            .origin = "https://app.example.com",
                                             .fetch_site = "cross-site" }));
-    ck_assert(may((struct browser_headers){ .host = "localhost:8001", .fetch_site = "same-origin" }));
-    ck_assert(may((struct browser_headers){ .host = "localhost:8001", .fetch_site = "cross-site",
-                                            .fetch_mode = "navigate", .reads = true }));
+    ck_assert(
+        may((struct browser_headers){ .host = "localhost:8001", .fetch_site = "same-origin" }));
+    ck_assert(may((struct browser_headers){ .host = "localhost:8001",
+                                            .fetch_site = "cross-site",
+                                            .fetch_mode = "navigate",
+                                            .reads = true }));
 }

@@ -1,8 +1,8 @@
 /* test_json.c - JSON output is exact, and JSON parsing is strict. */
-#include <holdfast/base64.h>
 #include "src/api/json_scan.h"
 #include "src/api/rest/json_reader.h"
 #include "tests/support/test.h"
+#include <holdfast/base64.h>
 #include <holdfast/json.h>
 
 #include <cjson/cJSON.h>
@@ -236,9 +236,11 @@ TEST(depth_and_number_of_values_have_a_bound)
 TEST(a_stream_is_parsed_value_by_value_with_exact_numbers)
 {
     struct problem problem;
-    struct slice text = slice_text(" {\"a\":[9223372036854775807,-1.5e+3,\"7 }\\\"\"]}\n{} 0 {\"a\":01}");
-    static const char *const expected[] = { "{\"a\":[\"9223372036854775807\",\"-1.5e+3\",\"7 }\\\"\"]}",
-                                            "{}", "\"0\"" };
+    struct slice text =
+        slice_text(" {\"a\":[9223372036854775807,-1.5e+3,\"7 }\\\"\"]}\n{} 0 {\"a\":01}");
+    static const char *const expected[] = {
+        "{\"a\":[\"9223372036854775807\",\"-1.5e+3\",\"7 }\\\"\"]}", "{}", "\"0\""
+    };
     for (size_t i = 0; i < sizeof expected / sizeof expected[0]; i++) {
         cJSON *tree = json_scan_next(&text, &problem);
         ck_assert_ptr_nonnull(tree);

@@ -1,7 +1,7 @@
 /* test_parameters.c - parsing of query parameters, conditions and cursors, and quoting of
  * bytes in errors. */
-#include "src/api/rest/cursor.h"
 #include "src/api/parameters.h"
+#include "src/api/rest/cursor.h"
 #include "tests/support/test.h"
 
 #include <holdfast/text.h>
@@ -80,7 +80,8 @@ TEST(without_parameters_the_defaults_hold)
     ck_assert_uint_eq(parameters.limit, PAGE_KEYS_MAX);
     ck_assert_int_eq(parameters.consistency, CONSISTENCY_LINEARIZABLE);
     ck_assert(parameters.max_stale_ms == UINT64_MAX);
-    ck_assert(!parameters.redirect && !parameters.raw && !parameters.descending && !parameters.count_only);
+    ck_assert(!parameters.redirect && !parameters.raw && !parameters.descending &&
+              !parameters.count_only);
 }
 
 TEST(numbers_are_digits_and_fit_64_bits)
@@ -101,8 +102,7 @@ TEST(numbers_are_digits_and_fit_64_bits)
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++)
         ck_assert_msg(!slice_number(slice_text(wrong[i]), &number), "%s", wrong[i]);
     ck_assert(!slice_number(slice_of("1\0", 2), &number));
-    ck_assert(slice_number(slice_text("18446744073709551615"), &number) &&
-              number == UINT64_MAX);
+    ck_assert(slice_number(slice_text("18446744073709551615"), &number) && number == UINT64_MAX);
     ck_assert(slice_number(slice_text("0"), &number) && number == 0);
     ck_assert(slice_number(slice_text("007"), &number) && number == 7);
 }
@@ -113,24 +113,51 @@ TEST(durations_have_a_unit)
         const char *text;
         uint64_t ms;
     } right[] = {
-        { "500ms", 500 }, { "30s", 30000 }, { "2m", 120000 }, { "1h", 3600000 }, { "0ms", 0 },
-        { "30d", 2592000000 }, { "0", 0 }, { "1m30s", 90000 }, { "1.5s", 1500 }, { ".5h", 1800000 },
-        { "2.s", 2000 }, { "1s1s", 2000 }, { "1h0m0.001s", 3600001 }, { "1.1s", 1100 },
+        { "500ms", 500 },
+        { "30s", 30000 },
+        { "2m", 120000 },
+        { "1h", 3600000 },
+        { "0ms", 0 },
+        { "30d", 2592000000 },
+        { "0", 0 },
+        { "1m30s", 90000 },
+        { "1.5s", 1500 },
+        { ".5h", 1800000 },
+        { "2.s", 2000 },
+        { "1s1s", 2000 },
+        { "1h0m0.001s", 3600001 },
+        { "1.1s", 1100 },
         /* The sum is rounded up, however small the rest is. */
-        { "1ns", 1 }, { "1000us", 1 }, { "1001\xc2\xb5s", 2 }, { "500\xce\xbcs0.5ms", 1 },
-        { "4.999873s", 5000 }, { "1.00000000000000000000000001d", 86400001 },
-        { "0.99999999999999999999999999d", 86400000 }, { "1.50000000000000000000000000s", 1500 },
-        { "9223372036854775807ms", INT64_MAX }, { "9223372036854775.807s", INT64_MAX },
-        { "18446744073709551615ns", 18446744073710 }, { "18446744073709551615us", 18446744073709552 },
+        { "1ns", 1 },
+        { "1000us", 1 },
+        { "1001\xc2\xb5s", 2 },
+        { "500\xce\xbcs0.5ms", 1 },
+        { "4.999873s", 5000 },
+        { "1.00000000000000000000000001d", 86400001 },
+        { "0.99999999999999999999999999d", 86400000 },
+        { "1.50000000000000000000000000s", 1500 },
+        { "9223372036854775807ms", INT64_MAX },
+        { "9223372036854775.807s", INT64_MAX },
+        { "18446744073709551615ns", 18446744073710 },
+        { "18446744073709551615us", 18446744073709552 },
     };
     static const char *const wrong[] = { "",
                                          "ms",
                                          "s",
                                          "30",
                                          "-1s",
-                                         ".s", "1..5s", "1.5.5s", "1m30", "1m-1s", "1e3s", "+1s", "00",
-                                         "9223372036854775807ms1ns", "9223372036854775.8071s",
-                                         "106751991168d", "1ms18446744073709551615ms",
+                                         ".s",
+                                         "1..5s",
+                                         "1.5.5s",
+                                         "1m30",
+                                         "1m-1s",
+                                         "1e3s",
+                                         "+1s",
+                                         "00",
+                                         "9223372036854775807ms1ns",
+                                         "9223372036854775.8071s",
+                                         "106751991168d",
+                                         "1ms18446744073709551615ms",
                                          "1 s",
                                          "s1",
                                          "1S",
@@ -139,8 +166,8 @@ TEST(durations_have_a_unit)
                                          "99999999999999999999ms" };
     uint64_t ms;
     for (size_t i = 0; i < sizeof right / sizeof right[0]; i++)
-        ck_assert_msg(text_read_duration(slice_text(right[i].text), &ms) && ms == right[i].ms,
-                      "%s", right[i].text);
+        ck_assert_msg(text_read_duration(slice_text(right[i].text), &ms) && ms == right[i].ms, "%s",
+                      right[i].text);
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++)
         ck_assert_msg(!text_read_duration(slice_text(wrong[i]), &ms), "%s", wrong[i]);
 }
@@ -198,11 +225,14 @@ TEST(a_flag_without_value_is_on)
     struct parameters parameters;
     struct problem problem;
     ck_assert(parse_one("redirect", slice_of("", 0), &parameters, &problem) && parameters.redirect);
-    ck_assert(parse_one("redirect", slice_text("true"), &parameters, &problem) && parameters.redirect);
-    ck_assert(parse_one("keys_only", slice_text("1"), &parameters, &problem) && parameters.keys_only);
+    ck_assert(parse_one("redirect", slice_text("true"), &parameters, &problem) &&
+              parameters.redirect);
+    ck_assert(parse_one("keys_only", slice_text("1"), &parameters, &problem) &&
+              parameters.keys_only);
     struct parameter_defaults redirecting = { 5000, 60000, true, 0 };
     struct http_request request = { .query = { { "redirect", slice_text("0") } } };
-    ck_assert(parameters_parse(&request, ALL, &redirecting, &parameters, &problem) && !parameters.redirect);
+    ck_assert(parameters_parse(&request, ALL, &redirecting, &parameters, &problem) &&
+              !parameters.redirect);
 }
 
 TEST(parameters_unknown_to_the_route_are_refused)
@@ -210,8 +240,8 @@ TEST(parameters_unknown_to_the_route_are_refused)
     struct http_request request = { .query = { { "limit", slice_text("5") } } };
     struct parameters parameters;
     struct problem problem;
-    ck_assert(
-        !parameters_parse(&request, PARAM_TIMEOUT | PARAM_REDIRECT, &defaults, &parameters, &problem));
+    ck_assert(!parameters_parse(&request, PARAM_TIMEOUT | PARAM_REDIRECT, &defaults, &parameters,
+                                &problem));
     ck_assert_str_eq(problem.hint, "known parameters: timeout, redirect");
     ck_assert(!parameters_parse(&request, 0, &defaults, &parameters, &problem));
     ck_assert_str_eq(problem.hint, "this path takes no parameters");
@@ -295,10 +325,10 @@ TEST(condition_headers_and_parameters_are_parsed)
 static struct list_query query_of(const char *prefix, const char *start, const char *end,
                                   bool descending)
 {
-    return (struct list_query) { .prefix = slice_text(prefix),
-                                 .start = slice_text(start),
-                                 .end = slice_text(end),
-                                 .descending = descending };
+    return (struct list_query){ .prefix = slice_text(prefix),
+                                .start = slice_text(start),
+                                .end = slice_text(end),
+                                .descending = descending };
 }
 
 TEST(a_cursor_is_valid_only_for_its_own_query)
@@ -324,8 +354,8 @@ TEST(a_cursor_is_valid_only_for_its_own_query)
             else
                 ck_assert_int_eq(problem.err, ERR_BAD_REQUEST);
         }
-        ck_assert(!cursor_decode(cursor_digest(2, &queries[i]), slice_of(text, size), key, &after, &revision,
-                                 &problem));
+        ck_assert(!cursor_decode(cursor_digest(2, &queries[i]), slice_of(text, size), key, &after,
+                                 &revision, &problem));
     }
 }
 

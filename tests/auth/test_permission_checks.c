@@ -1,4 +1,5 @@
-/* test_permission_checks.c - what permissions allow, how the missing one is named, and the commands about roles and tokens. */
+/* test_permission_checks.c - what permissions allow, how the missing one is named, and the commands
+ * about roles and tokens. */
 #include "src/storage/memory/memory_disk.h"
 #include "tests/statemachine/statemachine_fixture.h"
 #include "tests/support/test.h"
@@ -64,7 +65,8 @@ TEST(a_range_may_be_covered_by_several_permissions)
     ck_assert(auth_allows_range(&rights, ACCESS_READ, slice_text("a"), slice_of("d\0", 2)));
     ck_assert(!may_read(&rights, "x", "b")); /* no key at all, but from where nothing may be read */
     rights = RIGHTS("r ");
-    ck_assert(may_read(&rights, "", "") && may_read(&rights, "x", "") && may_read(&rights, "", "x"));
+    ck_assert(may_read(&rights, "", "") && may_read(&rights, "x", "") &&
+              may_read(&rights, "", "x"));
     rights = RIGHTS("r \xff");
     ck_assert(may_read(&rights, "\xff", "") && !may_read(&rights, "\xfe", ""));
 }
@@ -84,9 +86,11 @@ static size_t list_keys(struct slice *keys, size_t n, struct slice prefix)
 }
 
 /* The definition, without sorting or joining the permissions. */
-static bool any_permission_covers(const struct auth_role *role, enum auth_access access, struct slice key)
+static bool any_permission_covers(const struct auth_role *role, enum auth_access access,
+                                  struct slice key)
 {
-    for (const struct auth_permission *p = role->permissions; p < role->permissions + role->n; p++) {
+    for (const struct auth_permission *p = role->permissions; p < role->permissions + role->n;
+         p++) {
         bool covers = p->scope == GRANT_RANGE    ? kv_range_contains(p->key, p->end, key)
                       : p->scope == GRANT_PREFIX ? slice_has_prefix(key, p->key)
                                                  : slice_equal(key, p->key);
@@ -104,14 +108,19 @@ TEST(the_rights_allow_what_any_permission_allows)
     struct slice keys[85], named[85];
     size_t n = list_keys(keys, 0, slice_text("")), n_named = 0;
     unsigned seed = 1, allowed = 0;
-    for (size_t i = 0; i < n; i++) /* a permission must not end where only longer keys would show it */
-        if (keys[i].size < 3 && (keys[i].size == 0 || memchr(keys[i].data, 2, keys[i].size) == NULL))
+    for (size_t i = 0; i < n;
+         i++) /* a permission must not end where only longer keys would show it */
+        if (keys[i].size < 3 &&
+            (keys[i].size == 0 || memchr(keys[i].data, 2, keys[i].size) == NULL))
             named[n_named++] = keys[i];
     for (int round = 0; round < 400; round++) {
         enum auth_access access = round % 2 ? ACCESS_READ : ACCESS_WRITE;
         for (uint32_t i = 0; i < role.n; i++)
-            role.permissions[i] = (struct auth_permission){ .scope = scopes[rand_r(&seed) % 3], .access = 1 + (unsigned)rand_r(&seed) % 3,
-                .key = named[(size_t)rand_r(&seed) % n_named], .end = named[(size_t)rand_r(&seed) % n_named] };
+            role.permissions[i] =
+                (struct auth_permission){ .scope = scopes[rand_r(&seed) % 3],
+                                          .access = 1 + (unsigned)rand_r(&seed) % 3,
+                                          .key = named[(size_t)rand_r(&seed) % n_named],
+                                          .end = named[(size_t)rand_r(&seed) % n_named] };
         auth_rights_init(&rights, &(const struct auth_role *){ &role }, 1);
         for (size_t from = 1; from < n; from++) {
             bool all = any_permission_covers(&role, access, keys[from]);
@@ -122,7 +131,8 @@ TEST(the_rights_allow_what_any_permission_allows)
                 all = all && any_permission_covers(&role, access, keys[to - 1]);
                 allowed += all;
                 if (auth_allows_range(&rights, access, keys[from], upper) != all)
-                    ck_abort_msg("round %d: keys %zu to %zu should be %s", round, from, to, all ? "allowed" : "refused");
+                    ck_abort_msg("round %d: keys %zu to %zu should be %s", round, from, to,
+                                 all ? "allowed" : "refused");
             }
         }
         auth_rights_fini(&rights);
@@ -137,7 +147,8 @@ TEST(the_root_role_may_do_everything)
     ck_assert(auth_allows_prefix(&rights, ACCESS_WRITE, slice_text("")));
     ck_assert(auth_allows_areas(&rights, AREA_ALL));
     auth_rights_fini(&rights);
-    ck_assert(!auth_allows_key(&rights, ACCESS_READ, slice_text("a")) && auth_allows_areas(&rights, 0));
+    ck_assert(!auth_allows_key(&rights, ACCESS_READ, slice_text("a")) &&
+              auth_allows_areas(&rights, 0));
 }
 
 TEST(the_missing_permission_is_described)
@@ -145,7 +156,8 @@ TEST(the_missing_permission_is_described)
     char why[AUTH_WHY_MAX + 1], end[KEY_SIZE_MAX], longest[KEY_SIZE_MAX];
     auth_describe_key(ACCESS_WRITE, slice_text("a\"\n"), why);
     ck_assert_str_eq(why, "write on key \"a\\x22\\x0a\"");
-    auth_describe_range(ACCESS_READ, slice_text("app/"), slice_prefix_end(slice_text("app/"), (void *)end), why);
+    auth_describe_range(ACCESS_READ, slice_text("app/"),
+                        slice_prefix_end(slice_text("app/"), (void *)end), why);
     ck_assert_str_eq(why, "read on prefix \"app/\"");
     auth_describe_range(ACCESS_READ, slice_text(""), slice_text(""), why);
     ck_assert_str_eq(why, "read on all keys");
@@ -161,8 +173,10 @@ TEST(the_missing_permission_is_described)
 
 TEST(role_and_token_names_are_validated)
 {
-    const char *const good[] = { "a", "billing", "web-1.example.org", "Jane Doe", "ops@example.org",
-                                 " a ", "a\"b", "0123456789abcdef", "\xc3\xa4", "CN=*.a,O=b (c)" };
+    const char *const good[] = {
+        "a",   "billing", "web-1.example.org", "Jane Doe", "ops@example.org",
+        " a ", "a\"b",    "0123456789abcdef",  "\xc3\xa4", "CN=*.a,O=b (c)"
+    };
     const char *const bad[] = { "", "root", "a\nb", "a\x7f", "\xc2\x9b", "\xe4", "a\xc3" };
     for (size_t i = 0; i < sizeof good / sizeof good[0]; i++)
         ck_assert_msg(auth_name_valid(slice_text(good[i])), "%s", good[i]);
@@ -175,11 +189,16 @@ TEST(role_and_token_names_are_validated)
 static struct blob *sample(int which)
 {
     static struct auth_role role;
-    struct auth_token token = { .id = 5, .name = slice_text("billing"), .digest = { 1, 2 }, .expires_ms = 99,
-                                .n_roles = 2, .roles = { slice_text("app"), slice_text("root") } };
+    struct auth_token token = { .id = 5,
+                                .name = slice_text("billing"),
+                                .digest = { 1, 2 },
+                                .expires_ms = 99,
+                                .n_roles = 2,
+                                .roles = { slice_text("app"), slice_text("root") } };
     struct kv_op op = op_set("a", "1");
     struct blob *inner, *as;
-    role = (struct auth_role){ .name = slice_text("app"), .n = 2,
+    role = (struct auth_role){ .name = slice_text("app"),
+                               .n = 2,
                                .permissions = { { .scope = GRANT_PREFIX, .access = ACCESS_READ },
                                                 { .scope = GRANT_ADMIN, .areas = AREA_BACKUP } } };
     switch (which) {
@@ -203,8 +222,9 @@ static struct blob *sample(int which)
 
 TEST(auth_commands_round_trip_and_invalid_ones_are_refused)
 {
-    static const enum command_type types[] = { COMMAND_SET_ROLE, COMMAND_SET_TOKEN, COMMAND_DELETE_ROLE,
-                                               COMMAND_DELETE_TOKEN, COMMAND_TIME, COMMAND_PROGRAM,
+    static const enum command_type types[] = { COMMAND_SET_ROLE,    COMMAND_SET_TOKEN,
+                                               COMMAND_DELETE_ROLE, COMMAND_DELETE_TOKEN,
+                                               COMMAND_TIME,        COMMAND_PROGRAM,
                                                COMMAND_SET_ROLE };
     static struct kv_op ops[PROGRAM_OPS_MAX];
     struct command command;
@@ -214,7 +234,8 @@ TEST(auth_commands_round_trip_and_invalid_ones_are_refused)
         ck_assert_int_eq(command.type, types[i]);
         ck_assert_uint_eq(command.as, i >= 5 ? 7 : 0);
         for (size_t size = 0; size < blob->size; size++)
-            ck_assert_int_eq(command_decode(slice_of(blob->data, size), ops, &command), ERR_CORRUPT);
+            ck_assert_int_eq(command_decode(slice_of(blob->data, size), ops, &command),
+                             ERR_CORRUPT);
         blob_unref(blob);
     }
 }

@@ -112,7 +112,8 @@ TEST(values_are_counted_up_to_a_bound)
         ck_assert_uint_ge(count, most);
         most = count;
         /* As the quantiles see it. */
-        ck_assert(count == 0 || histogram_quantile(&one, (unsigned)(count * 1000 / one.count)) <= bound);
+        ck_assert(count == 0 ||
+                  histogram_quantile(&one, (unsigned)(count * 1000 / one.count)) <= bound);
     }
     ck_assert_uint_lt(histogram_count_up_to(&one, 999), histogram_count_up_to(&one, 1065) - 999);
     ck_assert_uint_eq(histogram_count_up_to(&one, one.max), 2000);

@@ -10,7 +10,8 @@
 /* The members behind the message. */
 __attribute__((format(printf, 1, 2))) static const char *pairs(const char *format, ...)
 {
-    static const char head[] = "{\"time\":\"T\",\"level\":\"info\",\"node\":\"n1\",\"message\":\"m\"";
+    static const char head[] =
+        "{\"time\":\"T\",\"level\":\"info\",\"node\":\"n1\",\"message\":\"m\"";
     static struct json line;
     json_fini(&line);
     json_init(&line);
@@ -38,15 +39,17 @@ TEST(a_value_may_contain_spaces_quotes_and_other_pairs)
     ck_assert_str_eq(pairs("members=%s why=\"%s\" n=%d", "joined a,b", "\"x\" is=no \\", 3),
                      ",\"members\":\"joined a,b\",\"why\":\"\\\"x\\\" is=no \\\\\",\"n\":3}");
     ck_assert_str_eq(pairs("why=\"%s\"", "say \"yes\""), ",\"why\":\"say \\\"yes\\\"\"}");
-    ck_assert_str_eq(pairs("why=\"%s\" a=%s b=%s", "", "", ""), ",\"why\":\"\",\"a\":\"\",\"b\":\"\"}");
+    ck_assert_str_eq(pairs("why=\"%s\" a=%s b=%s", "", "", ""),
+                     ",\"why\":\"\",\"a\":\"\",\"b\":\"\"}");
     ck_assert_str_eq(pairs("why=\"%s\" n=%d", "a\" n=b", 3), ",\"why\":\"a\\\" n=b\",\"n\":3}");
     ck_assert_str_eq(pairs("path=%.*s n=%d", 5, "a n=b c", 3), ",\"path\":\"a n=b\",\"n\":3}");
 }
 
 TEST(non_text_bytes_are_escaped)
 {
-    ck_assert_str_eq(pairs("path=%s", "\x1b[1m\n\xc3\xa4\xff\xe2\x82\xac\xed\xa0\x80"),
-                     ",\"path\":\"\\u001b[1m\\n\xc3\xa4\\ufffd\xe2\x82\xac\\ufffd\\ufffd\\ufffd\"}");
+    ck_assert_str_eq(
+        pairs("path=%s", "\x1b[1m\n\xc3\xa4\xff\xe2\x82\xac\xed\xa0\x80"),
+        ",\"path\":\"\\u001b[1m\\n\xc3\xa4\\ufffd\xe2\x82\xac\\ufffd\\ufffd\\ufffd\"}");
 }
 
 TEST(a_long_line_is_truncated_to_valid_json)
@@ -57,7 +60,8 @@ TEST(a_long_line_is_truncated_to_valid_json)
         large[size] = '\0';
         const char *members = pairs("why=\"%s\" term=%d", large, 12345);
         size_t end = strlen(members);
-        ck_assert_msg(strcmp(members + end - 2, "\"}") == 0 || strcmp(members + end - 7, ":12345}") == 0,
+        ck_assert_msg(strcmp(members + end - 2, "\"}") == 0 ||
+                          strcmp(members + end - 7, ":12345}") == 0,
                       "%s", members + end - 20);
     }
 }

@@ -1,4 +1,5 @@
-/* test_log_recurring.c - a trouble that shows only as repeated warnings gets a line when they stop. */
+/* test_log_recurring.c - a trouble that shows only as repeated warnings gets a line when they stop.
+ */
 #include "tests/support/test.h"
 
 #include <holdfast/clock.h>
@@ -35,7 +36,8 @@ TEST(the_end_is_logged_once_for_each_series_of_warnings)
         uint64_t quiet_ms = clock_monotonic_ms() + LOG_RECURRENCE_QUIET_MS;
         ck_assert_str_eq(logged_at(before_last_ms + LOG_RECURRENCE_QUIET_MS - 1), "");
         const char *line = logged_at(quiet_ms);
-        ck_assert_ptr_nonnull(strstr(line, "a trouble has not recurred trouble=\"refused a peer\""));
+        ck_assert_ptr_nonnull(
+            strstr(line, "a trouble has not recurred trouble=\"refused a peer\""));
         ck_assert_str_eq(strchr(line, '\n'), "\n");
         ck_assert_str_eq(logged_at(quiet_ms), "");
     }

@@ -238,7 +238,8 @@ static int on_close(nghttp2_session *session, int32_t stream, uint32_t error, vo
 static struct connection *connect_to(uint16_t port)
 {
     struct connection *connection = calloc(1, sizeof *connection);
-    struct sockaddr_in address = { .sin_family = AF_INET, .sin_port = htons(port),
+    struct sockaddr_in address = { .sin_family = AF_INET,
+                                   .sin_port = htons(port),
                                    .sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
     int fd = connection->fd = socket(AF_INET, SOCK_STREAM, 0), on = 1;
     if (connect(fd, (struct sockaddr *)&address, sizeof address) != 0)

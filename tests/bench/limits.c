@@ -181,6 +181,9 @@ int main(int argc, char **argv)
     else if (argc == 3 && strcmp(argv[1], "echo") == 0)
         serve_echo(argv[2]);
     else
-        return fputs("usage: limits sync DIRECTORY SECONDS | commit DIRECTORY SECONDS ENTRIES | reads FILE SECONDS READERS | echo PORT\n", stderr), 2;
+        return fputs("usage: limits sync DIRECTORY SECONDS | commit DIRECTORY SECONDS ENTRIES | "
+                     "reads FILE SECONDS READERS | echo PORT\n",
+                     stderr),
+               2;
     return 0;
 }

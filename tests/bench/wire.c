@@ -2,10 +2,11 @@
  *
  *   wire DELAY_US MBIT
  *
- * Makes the device "near" in the network namespace that it is started in and "far" in one of its own,
- * /proc/PID/ns/net, and hands IP packets through: each arrives DELAY_US later, and the wire carries MBIT
- * million bits a second each way (0: any number).  Both devices want an address.  Prints "ready" and works
- * until it is killed, when all of it disappears.  Needs root.  (netem would do, where the kernel has it.) */
+ * Makes the device "near" in the network namespace that it is started in and "far" in one of its
+ * own, /proc/PID/ns/net, and hands IP packets through: each arrives DELAY_US later, and the wire
+ * carries MBIT million bits a second each way (0: any number).  Both devices want an address.
+ * Prints "ready" and works until it is killed, when all of it disappears.  Needs root.  (netem
+ * would do, where the kernel has it.) */
 #include <holdfast/clock.h>
 
 #include <errno.h>
@@ -68,10 +69,13 @@ static void enqueue(struct direction *direction)
     while ((size = read(direction->from, bytes, sizeof bytes)) > 0) {
         if (direction->count == QUEUE_PACKETS || direction->bytes + (size_t)size > QUEUE_BYTES)
             continue;
-        struct packet *packet = &direction->packets[(direction->first + direction->count) % QUEUE_PACKETS];
-        uint64_t now = clock_monotonic_us(), begins = direction->free_us > now ? direction->free_us : now;
+        struct packet *packet =
+            &direction->packets[(direction->first + direction->count) % QUEUE_PACKETS];
+        uint64_t now = clock_monotonic_us(),
+                 begins = direction->free_us > now ? direction->free_us : now;
         direction->free_us = begins + (mbit > 0 ? (uint64_t)size * 8 / mbit : 0);
-        *packet = (struct packet){ direction->free_us + delay_us, (size_t)size, malloc((size_t)size) };
+        *packet =
+            (struct packet){ direction->free_us + delay_us, (size_t)size, malloc((size_t)size) };
         if (packet->bytes == NULL)
             fail("malloc");
         memcpy(packet->bytes, bytes, (size_t)size);
@@ -89,7 +93,8 @@ static uint64_t deliver(struct direction *direction)
         struct packet *packet = &direction->packets[direction->first];
         if (packet->due_us > clock_monotonic_us())
             return packet->due_us;
-        if (write(direction->to, packet->bytes, packet->size) < 0 && errno != EIO && errno != ENOBUFS)
+        if (write(direction->to, packet->bytes, packet->size) < 0 && errno != EIO &&
+            errno != ENOBUFS)
             fail("write");
         free(packet->bytes);
         direction->first = (direction->first + 1) % QUEUE_PACKETS;
@@ -124,7 +129,8 @@ int main(int argc, char **argv)
         uint64_t next = next_out < next_back ? next_out : next_back, now = clock_monotonic_us();
         struct pollfd ends[] = { { near_end, POLLIN, 0 }, { far_end, POLLIN, 0 } };
         uint64_t left = next > now ? next - now : 0;
-        struct timespec wait = { .tv_sec = (time_t)(left / 1000000), .tv_nsec = (long)(left % 1000000) * 1000 };
+        struct timespec wait = { .tv_sec = (time_t)(left / 1000000),
+                                 .tv_nsec = (long)(left % 1000000) * 1000 };
         if (ppoll(ends, 2, next == UINT64_MAX ? NULL : &wait, NULL) < 0 && errno != EINTR)
             fail("ppoll");
     }

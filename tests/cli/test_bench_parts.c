@@ -18,14 +18,14 @@ static struct bench_bucket buckets[BENCH_BUCKETS_MAX];
 
 static void setup(void)
 {
-    bench = (struct bench) { .plan = { .kind = BENCH_PUT,
-                                         .clients = 64,
-                                         .reads = 90,
-                                         .batch = 100,
-                                         .keys = 10000,
-                                         .value_size = 256,
-                                         .seed = 7 },
-                               .prefix = holdfast_text("bench/") };
+    bench = (struct bench){ .plan = { .kind = BENCH_PUT,
+                                      .clients = 64,
+                                      .reads = 90,
+                                      .batch = 100,
+                                      .keys = 10000,
+                                      .value_size = 256,
+                                      .seed = 7 },
+                            .prefix = holdfast_text("bench/") };
     memset(&latency, 0, sizeof latency);
 }
 
@@ -199,9 +199,11 @@ TEST(durations_have_three_significant_digits)
     static const struct {
         uint64_t us;
         const char *text;
-    } spans[] = { { 0, "0µs" }, { 850, "850µs" }, { 999, "999µs" }, { 1000, "1ms" },
-                  { 2713, "2.71ms" }, { 12345, "12.3ms" }, { 999499, "999ms" },
-                  { 999500, "1s" }, { 1500000, "1.5s" }, { 86400000000, "86400s" } };
+    } spans[] = { { 0, "0µs" },        { 850, "850µs" },
+                  { 999, "999µs" },    { 1000, "1ms" },
+                  { 2713, "2.71ms" },  { 12345, "12.3ms" },
+                  { 999499, "999ms" }, { 999500, "1s" },
+                  { 1500000, "1.5s" }, { 86400000000, "86400s" } };
     for (size_t i = 0; i < sizeof spans / sizeof spans[0]; i++) {
         char text[TEXT_DURATION_MAX];
         text_duration(spans[i].us, text);

@@ -97,6 +97,8 @@ static void expect_sentence(void)
     ck_assert_ptr_eq(strchr(err, '\n'), err + strlen(err) - 1);
 }
 
+#define COUNT(array) (int)(sizeof(array) / sizeof((array)[0]))
+
 TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 30);
 
 TEST(get_prints_the_value_and_a_newline)
@@ -127,7 +129,8 @@ TEST(get_takes_percent_encoded_keys)
 
 TEST(get_json_prints_the_response_unchanged)
 {
-    static const char response[] = "{\"key\":\"k\",\"value\":\"world\",\"revision\":58,\"more\":[1]}";
+    static const char response[] =
+        "{\"key\":\"k\",\"value\":\"world\",\"revision\":58,\"more\":[1]}";
     fake_respond(fake, 200, NULL, response);
     ck_assert_int_eq(run("get", "k", "--output=json"), 0);
     ck_assert_mem_eq(out, response, strlen(response));
@@ -165,8 +168,8 @@ TEST(put_refuses_a_value_that_is_too_large)
 TEST(list_follows_the_cursor_and_escapes_what_is_not_text)
 {
     fake_respond(fake, 200, NULL,
-                "{\"kvs\":[{\"key\":\"a\",\"value\":\"1\\n2\",\"revision\":4}],\"count\":1,"
-                "\"more\":true,\"cursor\":\"c1\",\"revision\":61}");
+                 "{\"kvs\":[{\"key\":\"a\",\"value\":\"1\\n2\",\"revision\":4}],\"count\":1,"
+                 "\"more\":true,\"cursor\":\"c1\",\"revision\":61}");
     fake_respond(
         fake, 200, NULL,
         "{\"kvs\":[{\"key_b64\":\"G/8=\",\"value\":\"\xc3\xa4\",\"revision\":4}],\"count\":1,"
@@ -180,8 +183,8 @@ TEST(list_follows_the_cursor_and_escapes_what_is_not_text)
 TEST(list_stops_at_its_limit)
 {
     fake_respond(fake, 200, NULL,
-                "{\"kvs\":[{\"key\":\"a b\"},{\"key\":\"b\"}],\"count\":2,\"more\":true,"
-                "\"cursor\":\"c1\",\"revision\":61}");
+                 "{\"kvs\":[{\"key\":\"a b\"},{\"key\":\"b\"}],\"count\":2,\"more\":true,"
+                 "\"cursor\":\"c1\",\"revision\":61}");
     ck_assert_int_eq(run("list", "--limit=2", "--keys-only", "--percent", "--reverse"), 0);
     ck_assert_str_eq(out, "a%20b\nb\n");
     expect_target(0, "/kv?limit=2&keys_only=1&order=desc&");
@@ -191,10 +194,11 @@ TEST(list_stops_at_its_limit)
 TEST(list_prints_one_document_for_all_pages)
 {
     fake_respond(fake, 200, NULL,
-                "{\"kvs\":[{\"key\":\"a\",\"value\":\"\\\"]\\\\\"}],\"count\":1,\"more\":true,"
-                "\"cursor\":\"c1\",\"revision\":61}");
-    fake_respond(fake, 200, NULL,
-                "{\"kvs\":[{\"key\":\"b\",\"value\":\"2\"}],\"count\":1,\"more\":false,\"revision\":62}");
+                 "{\"kvs\":[{\"key\":\"a\",\"value\":\"\\\"]\\\\\"}],\"count\":1,\"more\":true,"
+                 "\"cursor\":\"c1\",\"revision\":61}");
+    fake_respond(
+        fake, 200, NULL,
+        "{\"kvs\":[{\"key\":\"b\",\"value\":\"2\"}],\"count\":1,\"more\":false,\"revision\":62}");
     ck_assert_int_eq(run("list", "--output=json"), 0);
     ck_assert_str_eq(out, "{\"kvs\":[{\"key\":\"a\",\"value\":\"\\\"]\\\\\"},{\"key\":\"b\","
                           "\"value\":\"2\"}],\"count\":2,\"more\":false,\"revision\":61}\n");
@@ -202,8 +206,9 @@ TEST(list_prints_one_document_for_all_pages)
 
 TEST(an_interrupted_list_is_marked_in_its_json)
 {
-    fake_respond(fake, 200, NULL,
-                "{\"kvs\":[{\"key\":\"a\"}],\"count\":1,\"more\":true,\"cursor\":\"c1\",\"revision\":61}");
+    fake_respond(
+        fake, 200, NULL,
+        "{\"kvs\":[{\"key\":\"a\"}],\"count\":1,\"more\":true,\"cursor\":\"c1\",\"revision\":61}");
     fake_respond(fake, 400, NULL, ERROR("bad_request", "false", "not_applied"));
     ck_assert_int_eq(run("list", "--output=json", "--keys-only"), 2);
     ck_assert_str_eq(out, "{\"kvs\":[{\"key\":\"a\"}],\"count\":1,\"more\":true,\"cursor\":\"c1\","
@@ -257,8 +262,9 @@ TEST(batch_deletes_by_prefix_in_either_syntax)
     static const char asked[] =
         "{\"operations\":[{\"type\":\"delete_prefix\",\"prefix\":\"app/\"}]}";
     for (int i = 0; i < 2; i++)
-        fake_respond(fake, 200, NULL, "{\"revision\":63,\"results\":[{\"type\":\"delete_prefix\","
-                                     "\"prefix\":\"app/\",\"deleted\":3}]}");
+        fake_respond(fake, 200, NULL,
+                     "{\"revision\":63,\"results\":[{\"type\":\"delete_prefix\","
+                     "\"prefix\":\"app/\",\"deleted\":3}]}");
     ck_assert_int_eq(run_text("delete-prefix app/", "batch"), 0);
     ck_assert_int_eq(run_text("delete --prefix=app/", "batch"), 0);
     ck_assert_str_eq(out, "delete-prefix app/: deleted 3\nrevision 63\n");
@@ -281,33 +287,46 @@ TEST(batch_refuses_invalid_input)
 TEST(batch_supports_increments_and_lists)
 {
     fake_respond(fake, 200, NULL,
-                "{\"revision\":9,\"results\":[{\"type\":\"add\",\"key\":\"n\",\"ok\":true,\"value\":\"-4\",\"revision\":9},"
-                "{\"type\":\"list\",\"prefix\":\"a\",\"ok\":true,\"kvs\":[{\"key\":\"a1\",\"value\":\"x\"},{\"key\":\"a2\","
-                "\"value\":\"y\"}],\"count\":2,\"more\":true},{\"type\":\"list\",\"prefix\":\"\",\"ok\":true,\"kvs\":[{\"key\":\"z\","
-                "\"value\":\"\"}],\"count\":1,\"more\":false}]}");
+                 "{\"revision\":9,\"results\":[{\"type\":\"add\",\"key\":\"n\",\"ok\":true,"
+                 "\"value\":\"-4\",\"revision\":9},"
+                 "{\"type\":\"list\",\"prefix\":\"a\",\"ok\":true,\"kvs\":[{\"key\":\"a1\","
+                 "\"value\":\"x\"},{\"key\":\"a2\","
+                 "\"value\":\"y\"}],\"count\":2,\"more\":true},{\"type\":\"list\",\"prefix\":\"\","
+                 "\"ok\":true,\"kvs\":[{\"key\":\"z\","
+                 "\"value\":\"\"}],\"count\":1,\"more\":false}]}");
     ck_assert_int_eq(run("batch", "add", "n", "-5", "list", "a", "list", ""), 0);
-    ck_assert_str_eq(out, "add n: -4\nlist a: 2 and more\n  a1\tx\n  a2\ty\nlist : 1\n  z\t\nrevision 9\n");
+    ck_assert_str_eq(
+        out, "add n: -4\nlist a: 2 and more\n  a1\tx\n  a2\ty\nlist : 1\n  z\t\nrevision 9\n");
     ck_assert_str_eq(fake_request(fake, 0).body,
-                     "{\"operations\":[{\"type\":\"add\",\"key\":\"n\",\"by\":\"-5\"},{\"type\":\"list\",\"prefix\":\"a\"},"
+                     "{\"operations\":[{\"type\":\"add\",\"key\":\"n\",\"by\":\"-5\"},{\"type\":"
+                     "\"list\",\"prefix\":\"a\"},"
                      "{\"type\":\"list\",\"prefix\":\"\"}]}");
 }
 
-#define TXN_ASKED                                                                                                      \
-    "{\"if\":[{\"exists\":false,\"key\":\"lock\"},{\"revision\":{\"lte\":60},\"prefix\":\"app/\"},"                        \
-    "{\"value_b64\":{\"ne\":\"eA==\"},\"key\":\"b\"}],"                                                                  \
-    "\"then\":[{\"type\":\"set\",\"key\":\"lock\",\"value\":\"me\"}],\"else\":[{\"type\":\"get\",\"key\":\"lock\"},"             \
-    "{\"type\":\"get\",\"key\":\"b\"}]}"
+#define TXN_ASKED                                                                                  \
+    "{\"if\":[{\"exists\":false,\"key\":\"lock\"},"                                                \
+    "{\"revision\":{\"lte\":60},\"prefix\":\"app/\"},"                                             \
+    "{\"value_b64\":{\"ne\":\"eA==\"},\"key\":\"b\"}],"                                            \
+    "\"then\":[{\"type\":\"set\",\"key\":\"lock\",\"value\":\"me\"}],"                             \
+    "\"else\":[{\"type\":\"get\",\"key\":\"lock\"},{\"type\":\"get\",\"key\":\"b\"}]}"
 
 TEST(txn_is_read_from_arguments_lines_or_json)
 {
     for (int i = 0; i < 3; i++)
-        fake_respond(fake, 200, NULL, "{\"succeeded\":true,\"revision\":64,\"results\":[{\"type\":\"set\",\"key\":\"lock\","
-                                     "\"ok\":true,\"revision\":64,\"created\":true}]}");
-    ck_assert_int_eq(run("txn", "if", "lock", "absent", "each", "app/", "revision", "<=", "60", "b", "value", "ne", "x",
-                         "then", "set", "lock", "me", "else", "get", "lock", "get", "b"), 0);
+        fake_respond(
+            fake, 200, NULL,
+            "{\"succeeded\":true,\"revision\":64,\"results\":[{\"type\":\"set\",\"key\":\"lock\","
+            "\"ok\":true,\"revision\":64,\"created\":true}]}");
+    ck_assert_int_eq(run("txn", "if", "lock", "absent", "each", "app/", "revision", "<=", "60", "b",
+                         "value", "ne", "x", "then", "set", "lock", "me", "else", "get", "lock",
+                         "get", "b"),
+                     0);
     ck_assert_str_eq(out, "all comparisons hold\nset lock: created\nrevision 64\n");
-    ck_assert_int_eq(run_text("if lock absent\n  each app/ revision lte 60\n  b value != x\nthen\n  set lock me  # mine\n"
-                              "else get lock get b\n", "txn"), 0);
+    ck_assert_int_eq(run_text("if lock absent\n  each app/ revision lte 60\n  b value != x\nthen\n "
+                              " set lock me  # mine\n"
+                              "else get lock get b\n",
+                              "txn"),
+                     0);
     ck_assert_int_eq(run_text(TXN_ASKED, "txn"), 0);
     for (unsigned i = 0; i < 3; i++) {
         ck_assert_str_eq(fake_request(fake, i).body, TXN_ASKED);
@@ -358,9 +377,12 @@ TEST(status_lists_the_members_and_no_former_ones)
 {
     char endpoints[256], former[64];
     int fd = refusing_port(former);
-    fake_set_info(fake, "{\"members\":["
-                        "{\"id\":\"a1\",\"name\":\"node1\",\"role\":\"leader\",\"http_addr\":\"127.0.0.1:1\"},"
-                        "{\"id\":\"a2\",\"name\":null,\"role\":\"voter\",\"raft_addr\":\"db2:9\",\"http_addr\":null}]}");
+    fake_set_info(
+        fake,
+        "{\"members\":["
+        "{\"id\":\"a1\",\"name\":\"node1\",\"role\":\"leader\",\"http_addr\":\"127.0.0.1:1\"},"
+        "{\"id\":\"a2\",\"name\":null,\"role\":\"voter\",\"raft_addr\":\"db2:9\",\"http_addr\":"
+        "null}]}");
     for (int i = 0; i < 2; i++)
         fake_respond(fake, 200, NULL, "{\"id\":\"a1\",\"name\":\"node1\",\"state\":\"leader\"}\n");
     snprintf(endpoints, sizeof endpoints, "%s,%s", fake_url(fake), former);
@@ -405,8 +427,8 @@ static const struct {
 
 LOOP_TEST(exit_statuses_reflect_the_outcome, 0, COUNT(ends))
 {
-    fake_add(fake, (struct fake_step) {
-                       .status = ends[_i].http, .body = ends[_i].body, .forever = true });
+    fake_add(fake,
+             (struct fake_step){ .status = ends[_i].http, .body = ends[_i].body, .forever = true });
     ck_assert_int_eq(run("put", "k", "v", "--timeout=200ms", "--output=json"), ends[_i].status);
     expect_sentence();
     ck_assert_ptr_nonnull(strstr(out, "{\"error\":{\"code\":"));
@@ -423,7 +445,7 @@ TEST(a_member_change_with_unknown_outcome_suggests_listing_members)
 
 TEST(a_write_to_an_unresponsive_node_suggests_other_nodes)
 {
-    fake_add(fake, (struct fake_step) { .kind = FAKE_SILENT });
+    fake_add(fake, (struct fake_step){ .kind = FAKE_SILENT });
     ck_assert_int_eq(run("put", "k", "v", "--timeout=200ms"), 4);
     expect_sentence();
     ck_assert_ptr_nonnull(strstr(err, "--endpoints"));
@@ -487,9 +509,8 @@ TEST(a_misspelled_flag_is_named)
 
 TEST(every_command_has_help)
 {
-    static const char *const names[] = { "get",   "put",    "delete", "list",
-                                         "batch", "txn",    "status", "info",
-                                         "bench", "shell" };
+    static const char *const names[] = { "get", "put",    "delete", "list",  "batch",
+                                         "txn", "status", "info",   "bench", "shell" };
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         ck_assert_int_eq(run(names[i], "--help"), 0);
         ck_assert_ptr_nonnull(strstr(out, "usage: holdfast "));
@@ -539,8 +560,6 @@ TEST(the_shell_has_a_help_command)
     ck_assert_ptr_null(strstr(out, "--endpoints"));
 }
 
-#define COUNT(array) (int)(sizeof(array) / sizeof((array)[0]))
-
 /* ---- roles and tokens */
 
 TEST(a_role_is_printed_in_the_syntax_that_sets_it)
@@ -551,22 +570,20 @@ TEST(a_role_is_printed_in_the_syntax_that_sets_it)
                                "{\"prefix\":\"\",\"access\":\"read\"},"
                                "{\"admin\":[\"members\",\"backup\"]}]}";
     fake_respond(fake, 200, NULL, role);
-    ck_assert_int_eq(run("role", "set", "a pp", "read:app/", "write=a:b=c", "read:",
-                         "admin:members,backup"),
-                     0);
+    ck_assert_int_eq(
+        run("role", "set", "a pp", "read:app/", "write=a:b=c", "read:", "admin:members,backup"), 0);
     struct fake_request request = fake_request(fake, 0);
     ck_assert_str_eq(request.method, "PUT");
     expect_target(0, "/auth/roles/%61%20%70%70?");
     ck_assert_ptr_nonnull(strstr(request.body, strchr(role, '[')));
-    ck_assert_ptr_nonnull(
-        strstr(out, "app read:app/ write=a:b=c read: admin:members,backup\n"));
+    ck_assert_ptr_nonnull(strstr(out, "app read:app/ write=a:b=c read: admin:members,backup\n"));
 }
 
 TEST(token_creation_prints_only_the_secret)
 {
     fake_respond(fake, 201, NULL,
-                "{\"id\":\"9f2c000000000000\",\"name\":\"billing\",\"roles\":[\"app\",\"b\"],"
-                "\"expires\":\"2027-01-21T00:00:00Z\",\"token\":\"hf_secret\"}");
+                 "{\"id\":\"9f2c000000000000\",\"name\":\"billing\",\"roles\":[\"app\",\"b\"],"
+                 "\"expires\":\"2027-01-21T00:00:00Z\",\"token\":\"hf_secret\"}");
     ck_assert_int_eq(run("token", "create", "billing", "--role=app,b", "--ttl=720h"), 0);
     ck_assert_str_eq(fake_request(fake, 0).body,
                      "{\"name\":\"billing\",\"roles\":[\"app\",\"b\"],\"ttl\":\"2592000000ms\"}");
@@ -587,8 +604,8 @@ TEST(auth_errors_suggest_a_command)
 TEST(whoami_prints_the_permissions)
 {
     fake_respond(fake, 200, NULL,
-                "{\"identity\":\"billing\",\"kind\":\"token\",\"roles\":[\"app\"],"
-                "\"permissions\":[{\"prefix\":\"app/\",\"access\":\"read\"}],\"expires\":null}");
+                 "{\"identity\":\"billing\",\"kind\":\"token\",\"roles\":[\"app\"],"
+                 "\"permissions\":[{\"prefix\":\"app/\",\"access\":\"read\"}],\"expires\":null}");
     fake_respond(fake, 200, NULL, "{\"auth\":false,\"kind\":\"anyone\"}");
     ck_assert_int_eq(run("whoami"), 0);
     ck_assert_str_eq(out, "billing (token)\n  roles   app\n  may     read:app/\n");

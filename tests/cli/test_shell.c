@@ -176,10 +176,10 @@ TEST(tab_completes_commands_and_keys)
 {
     respond_to_greeting();
     fake_respond(fake, 200, NULL,
-                "{\"kvs\":[],\"prefixes\":[\"app/\"],\"count\":1,\"more\":false,\"revision\":61}");
+                 "{\"kvs\":[],\"prefixes\":[\"app/\"],\"count\":1,\"more\":false,\"revision\":61}");
     fake_respond(fake, 200, NULL,
-                "{\"kvs\":[{\"key\":\"app/one\",\"revision\":4}],\"count\":1,"
-                "\"more\":false,\"revision\":61}");
+                 "{\"kvs\":[{\"key\":\"app/one\",\"revision\":4}],\"count\":1,"
+                 "\"more\":false,\"revision\":61}");
     fake_respond(fake, 200, NULL, "{\"key\":\"app/one\",\"value\":\"found it\",\"revision\":58}");
     start_shell();
     expect("> ");
@@ -197,8 +197,8 @@ TEST(a_batch_is_entered_line_by_line)
 {
     respond_to_greeting();
     fake_respond(fake, 200, NULL,
-                "{\"revision\":63,\"results\":[{\"type\":\"delete\",\"key\":\"a\",\"ok\":true,"
-                "\"deleted\":1}]}");
+                 "{\"revision\":63,\"results\":[{\"type\":\"delete\",\"key\":\"a\",\"ok\":true,"
+                 "\"deleted\":1}]}");
     start_shell();
     expect("> ");
     type("batch\n");

@@ -38,10 +38,12 @@ static void call_all(struct holdfast *db, const struct holdfast_call *call)
     const struct holdfast_history history = {
         .size = sizeof history, .key = a, .cursor = "c", .limit = 1, .keys_only = true
     };
-    const struct holdfast_watch watch = {
-        .size = sizeof watch, .prefix = a, .initial = true, .previous = true, .changed = on_change,
-        .match = a
-    };
+    const struct holdfast_watch watch = { .size = sizeof watch,
+                                          .prefix = a,
+                                          .initial = true,
+                                          .previous = true,
+                                          .changed = on_change,
+                                          .match = a };
     const struct holdfast_sink sink = { sizeof sink, on_begin, on_data, NULL };
     struct holdfast_result *results[] = {
         holdfast_get(db, a, call),

@@ -186,7 +186,7 @@ static void *acceptor_main(void *arg)
             continue;
         }
         unsigned i = fake->n_connections++;
-        *c = (struct connection_arg) { fake, fd };
+        *c = (struct connection_arg){ fake, fd };
         fake->connections[i].fd = fd;
         if (pthread_create(&fake->connections[i].thread, NULL, connection_main, c) != 0)
             die("pthread_create");
@@ -242,7 +242,7 @@ void fake_add(struct fake *fake, struct fake_step step)
 
 void fake_respond(struct fake *fake, int status, const char *headers, const char *body)
 {
-    fake_add(fake, (struct fake_step) {
+    fake_add(fake, (struct fake_step){
                        .kind = FAKE_RESPOND, .status = status, .headers = headers, .body = body });
 }
 

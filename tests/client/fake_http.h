@@ -42,7 +42,7 @@ const char *fake_url(const struct fake *fake);
 void fake_add(struct fake *fake, struct fake_step step);
 void fake_respond(struct fake *fake, int status, const char *headers, const char *body);
 void fake_set_info(struct fake *fake, const char *json);
-void fake_set_ready(struct fake *fake, int status); /* 0: it does not answer */
+void fake_set_ready(struct fake *fake, int status);              /* 0: it does not answer */
 unsigned fake_count(struct fake *fake);                          /* requests of the script so far */
 unsigned fake_info_count(struct fake *fake);                     /* requests for /cluster/info */
 unsigned fake_ready_count(struct fake *fake);                    /* requests for /readyz */

@@ -1,7 +1,7 @@
 /* forking_client.c - a user of libholdfast that forks, for test_fork.py.
  *
  *     forking-client URL CACERT SCENARIO */
-#include "../../../src/client/handle.h"
+#include "src/client/handle.h"
 #include "src/client/internal.h"
 
 #include <arpa/inet.h>
@@ -31,7 +31,8 @@ static void write_and_read(struct holdfast *handle, int times)
     char key[32];
     snprintf(key, sizeof key, "c/%d", (int)getpid());
     while (times-- > 0) {
-        CHECK(error_of(holdfast_put(handle, holdfast_text(key), holdfast_text(key), NULL)) == HOLDFAST_OK);
+        CHECK(error_of(holdfast_put(handle, holdfast_text(key), holdfast_text(key), NULL)) ==
+              HOLDFAST_OK);
         struct holdfast_result *r = holdfast_get(handle, holdfast_text(key), NULL);
         CHECK(r->error == HOLDFAST_OK && strcmp(r->kvs->value.data, key) == 0);
         holdfast_result_free(r);
@@ -45,7 +46,8 @@ static unsigned ports(void)
     for (int fd = 3; fd < 256; fd++) {
         struct sockaddr_in address = { 0 };
         socklen_t size = sizeof address;
-        if (getsockname(fd, (struct sockaddr *)&address, &size) == 0 && address.sin_family == AF_INET)
+        if (getsockname(fd, (struct sockaddr *)&address, &size) == 0 &&
+            address.sin_family == AF_INET)
             sum += ntohs(address.sin_port);
     }
     return sum;
@@ -91,7 +93,8 @@ static void locks(void)
         CHECK(error_of(holdfast_lease_close(lock)) == HOLDFAST_FORKED);
     }
     end_child();
-    CHECK(error_of(holdfast_lock(db, holdfast_text("c-lock"), NULL, &second)) == HOLDFAST_CONDITION_FAILED);
+    CHECK(error_of(holdfast_lock(db, holdfast_text("c-lock"), NULL, &second)) ==
+          HOLDFAST_CONDITION_FAILED);
     CHECK(holdfast_lease_left_ms(lock) > 0 && error_of(holdfast_lease_close(lock)) == HOLDFAST_OK);
 }
 
@@ -103,7 +106,8 @@ static bool on_change(void *arg, const struct holdfast_change *change)
     *seen += change->n_events;
     if (*seen == 1 && child < 0 && (child = fork()) != 0) {
         end_child();
-        CHECK(error_of(holdfast_put(db, holdfast_text("c-watched"), holdfast_text(""), NULL)) == HOLDFAST_OK);
+        CHECK(error_of(holdfast_put(db, holdfast_text("c-watched"), holdfast_text(""), NULL)) ==
+              HOLDFAST_OK);
     }
     return *seen < 3;
 }
@@ -111,8 +115,11 @@ static bool on_change(void *arg, const struct holdfast_change *change)
 static void watches(void)
 {
     size_t seen = 0;
-    struct holdfast_watch watch = { .size = sizeof watch, .key = holdfast_text("c-watched"),
-                                    .from_revision = 1, .changed = on_change, .arg = &seen };
+    struct holdfast_watch watch = { .size = sizeof watch,
+                                    .key = holdfast_text("c-watched"),
+                                    .from_revision = 1,
+                                    .changed = on_change,
+                                    .arg = &seen };
     for (int i = 0; i < 2; i++)
         CHECK(error_of(holdfast_put(db, watch.key, holdfast_text(""), NULL)) == HOLDFAST_OK);
     enum holdfast_error error = error_of(holdfast_watch(db, &watch, NULL));
@@ -140,7 +147,9 @@ static bool cancel_in_child(void *holder)
 
 static void waiters(void)
 {
-    struct holdfast_lease_options o = { .size = sizeof o, .ttl_ms = 3600 * 1000, .wait_ms = 600 * 1000 };
+    struct holdfast_lease_options o = { .size = sizeof o,
+                                        .ttl_ms = 3600 * 1000,
+                                        .wait_ms = 600 * 1000 };
     struct holdfast_lease *lock;
     CHECK(error_of(holdfast_lock(db, holdfast_text("c-queue"), &o, &lock)) == HOLDFAST_OK);
     o.cancelled = cancel_in_child;
@@ -200,8 +209,11 @@ int main(int argc, char **argv)
     static const struct {
         const char *name;
         void (*run)(void);
-    } scenarios[] = { { "connections", connections }, { "locks", locks }, { "watches", watches },
-                      { "waiters", waiters }, { "threads", threads } };
+    } scenarios[] = { { "connections", connections },
+                      { "locks", locks },
+                      { "watches", watches },
+                      { "waiters", waiters },
+                      { "threads", threads } };
     CHECK(argc == 4);
     url = argv[1];
     options.cacert = argv[2][0] != '\0' ? argv[2] : NULL;

@@ -139,14 +139,18 @@ TEST(invalid_keys_are_rejected_before_sending)
     r = holdfast_delete_prefix(db, holdfast_text(""), NULL);
     expect_end(r, HOLDFAST_BAD_ARGUMENT, HOLDFAST_NOT_APPLIED);
     holdfast_result_free(r);
-    struct holdfast_revert revert = { .size = sizeof revert, .prefix = holdfast_text(""), .to = "1" };
+    struct holdfast_revert revert = { .size = sizeof revert,
+                                      .prefix = holdfast_text(""),
+                                      .to = "1" };
     r = holdfast_revert(db, &revert, NULL);
     expect_end(r, HOLDFAST_BAD_ARGUMENT, HOLDFAST_NOT_APPLIED);
     holdfast_result_free(r);
     r = holdfast_batch(db, &(struct holdfast_op){ .type = HOLDFAST_OP_DELETE_PREFIX }, 1, NULL);
     expect_end(r, HOLDFAST_BAD_ARGUMENT, HOLDFAST_NOT_APPLIED);
     holdfast_result_free(r);
-    r = holdfast_batch(db, &(struct holdfast_op){ .type = HOLDFAST_OP_DELETE_ALL, .key = holdfast_text("a") }, 1, NULL);
+    r = holdfast_batch(
+        db, &(struct holdfast_op){ .type = HOLDFAST_OP_DELETE_ALL, .key = holdfast_text("a") }, 1,
+        NULL);
     expect_end(r, HOLDFAST_BAD_ARGUMENT, HOLDFAST_NOT_APPLIED);
     holdfast_result_free(r);
     char *large = calloc(1, HOLDFAST_VALUE_MAX + 1);
@@ -162,9 +166,9 @@ TEST(list_returns_a_page_and_its_cursor)
     struct holdfast_range range = HOLDFAST_RANGE_INIT;
     struct holdfast_call call = HOLDFAST_CALL_INIT;
     fake_respond(a, 200, NULL,
-                "{\"kvs\":[{\"key\":\"app/1\",\"value\":\"x\",\"revision\":4},"
-                "{\"key_b64\":\"/w==\",\"value\":\"\",\"revision\":5}],"
-                "\"count\":2,\"more\":true,\"cursor\":\"c+1\",\"revision\":61}");
+                 "{\"kvs\":[{\"key\":\"app/1\",\"value\":\"x\",\"revision\":4},"
+                 "{\"key_b64\":\"/w==\",\"value\":\"\",\"revision\":5}],"
+                 "\"count\":2,\"more\":true,\"cursor\":\"c+1\",\"revision\":61}");
     fake_respond(a, 200, NULL, "{\"kvs\":[],\"count\":0,\"more\":false,\"revision\":61}");
     open_a(PATIENT_MS);
     range.prefix = holdfast_text("app/&");
@@ -400,11 +404,11 @@ TEST(auth_failures_have_their_own_error_codes)
 {
     open_a(PATIENT_MS);
     fake_respond(a, 401, NULL,
-                "{\"error\":{\"code\":\"unauthenticated\",\"message\":\"m\",\"retryable\":false,"
-                "\"outcome\":\"not_applied\"}}");
+                 "{\"error\":{\"code\":\"unauthenticated\",\"message\":\"m\",\"retryable\":false,"
+                 "\"outcome\":\"not_applied\"}}");
     fake_respond(a, 403, NULL,
-                "{\"error\":{\"code\":\"forbidden\",\"message\":\"m\",\"retryable\":false,"
-                "\"outcome\":\"not_applied\"}}");
+                 "{\"error\":{\"code\":\"forbidden\",\"message\":\"m\",\"retryable\":false,"
+                 "\"outcome\":\"not_applied\"}}");
     struct holdfast_result *r = put("k", "v");
     expect_end(r, HOLDFAST_UNAUTHENTICATED, HOLDFAST_NOT_APPLIED);
     holdfast_result_free(r);

@@ -60,7 +60,7 @@ TEST(a_nodes_error_is_preferred_to_a_connection_error)
     char dead[64], both[256];
     int fd = refusing_port(dead);
     snprintf(both, sizeof(both), "%s,%s", fake_url(a), dead);
-    fake_add(a, (struct fake_step) { .status = 503, .body = NO_LEADER, .forever = true });
+    fake_add(a, (struct fake_step){ .status = 503, .body = NO_LEADER, .forever = true });
     open_db(both, 300);
     for (int i = 0; i < 2; i++) {
         struct holdfast_result *r = i == 0 ? get("k") : put("k", "v");
@@ -75,8 +75,8 @@ TEST(a_nodes_error_is_preferred_to_a_connection_error)
 
 TEST(a_read_is_retried_when_the_connection_breaks)
 {
-    fake_add(a, (struct fake_step) { .kind = FAKE_CLOSE });
-    fake_add(a, (struct fake_step) { .kind = FAKE_CUT, .status = 200, .body = GET_DONE });
+    fake_add(a, (struct fake_step){ .kind = FAKE_CLOSE });
+    fake_add(a, (struct fake_step){ .kind = FAKE_CUT, .status = 200, .body = GET_DONE });
     fake_respond(a, 200, NULL, "garbage {");
     fake_respond(a, 200, NULL, GET_DONE);
     open_a(PATIENT_MS);
@@ -88,7 +88,7 @@ TEST(a_read_is_retried_when_the_connection_breaks)
 
 TEST(an_unresponsive_node_does_not_use_up_a_reads_timeout)
 {
-    fake_add(a, (struct fake_step) { .kind = FAKE_SILENT });
+    fake_add(a, (struct fake_step){ .kind = FAKE_SILENT });
     fake_respond(b, 200, NULL, GET_DONE);
     open_a_b(1600);
     struct holdfast_result *r = get("k");
@@ -125,9 +125,9 @@ static void expect_put(const char *key, enum holdfast_outcome outcome)
 
 TEST(an_idempotency_key_is_acknowledged_only_with_no_attempt_in_flight)
 {
-    fake_add(a, (struct fake_step) { .kind = FAKE_CLOSE });
+    fake_add(a, (struct fake_step){ .kind = FAKE_CLOSE });
     fake_respond(a, 504, NULL, TIMEOUT_UNKNOWN);
-    fake_add(a, (struct fake_step) { .status = 200, .body = PUT_DONE, .forever = true });
+    fake_add(a, (struct fake_step){ .status = 200, .body = PUT_DONE, .forever = true });
     open_a(PATIENT_MS);
     for (int i = 0; i < 4; i++)
         expect_put(i == 2 ? "mine" : NULL, HOLDFAST_APPLIED);
@@ -143,7 +143,8 @@ TEST(json_that_only_reads_is_sent_without_an_idempotency_key)
 {
     static const char *const bodies[] = {
         "{\"if\":[{\"key\":\"a\",\"exists\":true}],\"then\":[{\"type\":\"get\",\"key\":\"a\"}]}",
-        "{\"then\":[{\"type\":\"list\",\"prefix\":\"\"}],\"else\":[{\"type\":\"add\",\"key\":\"a\"}]}",
+        "{\"then\":[{\"type\":\"list\",\"prefix\":\"\"}],\"else\":[{\"type\":\"add\",\"key\":\"a\"}"
+        "]}",
         "no JSON",
     };
     open_a(PATIENT_MS);
@@ -159,12 +160,12 @@ TEST(a_refused_idempotency_key_is_dropped_only_if_that_is_safe)
     open_a(PATIENT_MS);
     fake_add(a, key_refusal);
     expect_put("mine", HOLDFAST_NOT_APPLIED);
-    fake_add(a, (struct fake_step) { .kind = FAKE_CLOSE });
+    fake_add(a, (struct fake_step){ .kind = FAKE_CLOSE });
     fake_add(a, key_refusal);
     expect_put(NULL, HOLDFAST_UNKNOWN);
     ck_assert_uint_eq(fake_count(a), 3);
     fake_add(a, key_refusal);
-    fake_add(a, (struct fake_step) { .kind = FAKE_CLOSE });
+    fake_add(a, (struct fake_step){ .kind = FAKE_CLOSE });
     expect_put(NULL, HOLDFAST_UNKNOWN);
     ck_assert_uint_eq(fake_count(a), 5);
     ck_assert_str_eq(sent(4, "Idempotency-Key"), "");
@@ -175,7 +176,7 @@ TEST(a_refused_idempotency_key_is_dropped_only_if_that_is_safe)
 TEST(a_write_whose_connection_broke_has_an_unknown_outcome_and_no_retry)
 {
     db_flags = HOLDFAST_NO_IDEMPOTENCY_KEYS;
-    fake_add(a, (struct fake_step) { .kind = FAKE_CLOSE });
+    fake_add(a, (struct fake_step){ .kind = FAKE_CLOSE });
     fake_respond(b, 200, NULL, PUT_DONE);
     open_a_b(PATIENT_MS);
     struct holdfast_result *r = put("k", "v");
@@ -190,7 +191,7 @@ TEST(a_write_on_a_reused_connection_that_breaks_is_sent_once)
 {
     db_flags = HOLDFAST_NO_IDEMPOTENCY_KEYS;
     fake_respond(a, 200, NULL, PUT_DONE);
-    fake_add(a, (struct fake_step) { .kind = FAKE_CLOSE });
+    fake_add(a, (struct fake_step){ .kind = FAKE_CLOSE });
     fake_respond(a, 200, NULL, PUT_DONE);
     fake_respond(b, 200, NULL, PUT_DONE);
     open_a(PATIENT_MS);
@@ -206,7 +207,7 @@ TEST(a_write_on_a_reused_connection_that_breaks_is_sent_once)
 TEST(a_write_that_times_out_has_an_unknown_outcome)
 {
     db_flags = HOLDFAST_NO_IDEMPOTENCY_KEYS;
-    fake_add(a, (struct fake_step) { .kind = FAKE_SILENT });
+    fake_add(a, (struct fake_step){ .kind = FAKE_SILENT });
     open_a_b(400);
     uint64_t before = now_ms();
     struct holdfast_result *r = put("k", "v");
@@ -255,7 +256,7 @@ TEST(a_response_over_the_size_limit_is_aborted)
 {
     struct holdfast_options options = HOLDFAST_OPTIONS_INIT;
     options.answer_max = 100 * 1000;
-    fake_add(a, (struct fake_step) { .kind = FAKE_RESPOND, .status = 200, .filler = 64 << 20 });
+    fake_add(a, (struct fake_step){ .kind = FAKE_RESPOND, .status = 200, .filler = 64 << 20 });
     ck_assert(holdfast_open(fake_url(a), &options, &db, NULL) == HOLDFAST_OK);
     struct holdfast_result *r = get("k");
     expect_end(r, HOLDFAST_TOO_LARGE, HOLDFAST_NOT_APPLIED);
@@ -281,8 +282,8 @@ TEST(retries_stop_at_the_deadline)
 TEST(retry_after_is_honoured)
 {
     fake_respond(a, 429, "Retry-After: 1\r\n",
-                "{\"error\":{\"code\":\"overloaded\",\"message\":\"too many writes wait\","
-                "\"retryable\":true,\"outcome\":\"not_applied\"}}");
+                 "{\"error\":{\"code\":\"overloaded\",\"message\":\"too many writes wait\","
+                 "\"retryable\":true,\"outcome\":\"not_applied\"}}");
     fake_respond(a, 200, NULL, PUT_DONE);
     open_a(PATIENT_MS);
     uint64_t before = now_ms();
@@ -297,8 +298,8 @@ TEST(retry_after_is_honoured)
 TEST(a_node_without_a_leader_does_not_delay_a_request)
 {
     fake_set_ready(a, 503);
-    fake_add(a, (struct fake_step) { .kind = FAKE_SILENT, .forever = true });
-    fake_add(b, (struct fake_step) { .status = 200, .body = PUT_DONE, .forever = true });
+    fake_add(a, (struct fake_step){ .kind = FAKE_SILENT, .forever = true });
+    fake_add(b, (struct fake_step){ .status = 200, .body = PUT_DONE, .forever = true });
     open_a_b(PATIENT_MS);
     for (int i = 0; i < 3; i++) {
         struct holdfast_result *r = put("k", "v");
@@ -313,8 +314,8 @@ TEST(a_node_without_a_leader_does_not_delay_a_request)
 TEST(a_suspended_node_uses_only_a_fraction_of_a_writes_timeout)
 {
     fake_set_ready(a, 0);
-    fake_add(a, (struct fake_step) { .kind = FAKE_SILENT, .forever = true });
-    fake_add(b, (struct fake_step) { .status = 200, .body = PUT_DONE, .forever = true });
+    fake_add(a, (struct fake_step){ .kind = FAKE_SILENT, .forever = true });
+    fake_add(b, (struct fake_step){ .status = 200, .body = PUT_DONE, .forever = true });
     open_a_b(10000);
     uint64_t before = now_ms();
     for (int i = 0; i < 3; i++) {
@@ -342,8 +343,8 @@ TEST(without_a_leader_the_caller_gets_a_nodes_error_message)
 {
     fake_set_ready(a, 503);
     fake_set_ready(b, 503);
-    fake_add(a, (struct fake_step) { .status = 503, .body = NO_LEADER, .forever = true });
-    fake_add(b, (struct fake_step) { .status = 503, .body = NO_LEADER, .forever = true });
+    fake_add(a, (struct fake_step){ .status = 503, .body = NO_LEADER, .forever = true });
+    fake_add(b, (struct fake_step){ .status = 503, .body = NO_LEADER, .forever = true });
     open_a_b(1000);
     struct holdfast_result *r = put("k", "v");
     expect_end(r, HOLDFAST_NO_LEADER, HOLDFAST_NOT_APPLIED);
@@ -354,7 +355,7 @@ TEST(without_a_leader_the_caller_gets_a_nodes_error_message)
 TEST(the_member_list_comes_from_a_node_that_has_a_leader)
 {
     fake_set_ready(a, 503);
-    fake_add(b, (struct fake_step) { .status = 200, .body = "{\"members\":[]}", .forever = true });
+    fake_add(b, (struct fake_step){ .status = 200, .body = "{\"members\":[]}", .forever = true });
     open_a_b(2000);
     struct holdfast_result *r = holdfast_document(db, "/cluster/members", NULL);
     expect_end(r, HOLDFAST_OK, HOLDFAST_APPLIED);
@@ -431,7 +432,7 @@ static const char *const bad_locations[] = {
 
 LOOP_TEST(unusable_redirects_end_the_call, 0, COUNT(bad_locations))
 {
-    fake_add(a, (struct fake_step) {
+    fake_add(a, (struct fake_step){
                     .status = 307, .headers = bad_locations[_i], .body = "", .forever = true });
     open_a(200);
     struct holdfast_result *r = put("k", "v");
@@ -445,8 +446,8 @@ TEST(a_redirect_loop_ends)
     char to_a[128], to_b[128];
     snprintf(to_a, sizeof(to_a), "Location: %s/\r\n", fake_url(a));
     snprintf(to_b, sizeof(to_b), "Location: %s/\r\n", fake_url(b));
-    fake_add(a, (struct fake_step) { .status = 307, .headers = to_b, .body = "", .forever = true });
-    fake_add(b, (struct fake_step) { .status = 307, .headers = to_a, .body = "", .forever = true });
+    fake_add(a, (struct fake_step){ .status = 307, .headers = to_b, .body = "", .forever = true });
+    fake_add(b, (struct fake_step){ .status = 307, .headers = to_a, .body = "", .forever = true });
     open_a_b(300);
     struct holdfast_result *r = put("k", "v");
     expect_end(r, HOLDFAST_NO_LEADER, HOLDFAST_NOT_APPLIED);
@@ -511,7 +512,7 @@ TEST(a_call_for_one_node_goes_to_no_other)
 
 TEST(connections_are_reused)
 {
-    fake_add(a, (struct fake_step) { .status = 200, .body = PUT_DONE, .forever = true });
+    fake_add(a, (struct fake_step){ .status = 200, .body = PUT_DONE, .forever = true });
     open_a(PATIENT_MS);
     for (int i = 0; i < 50; i++) {
         struct holdfast_result *r = put("k", "v");
@@ -541,9 +542,9 @@ TEST(many_threads_share_a_client)
     char leader[128];
     snprintf(leader, sizeof(leader), "Holdfast-Leader: %s\r\n", fake_url(b));
     fake_set_info(a, "{\"members\":[]}");
-    fake_add(a, (struct fake_step) {
+    fake_add(a, (struct fake_step){
                     .status = 200, .headers = leader, .forever = true, .body = GET_DONE });
-    fake_add(b, (struct fake_step) { .status = 200, .body = GET_DONE, .forever = true });
+    fake_add(b, (struct fake_step){ .status = 200, .body = GET_DONE, .forever = true });
     open_a_b(PATIENT_MS);
     for (int i = 0; i < THREADS; i++)
         ck_assert_int_eq(pthread_create(&threads[i], NULL, run_requests, &good[i]), 0);

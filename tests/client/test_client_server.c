@@ -242,12 +242,21 @@ TEST(transactions_compare_and_increment)
     put("app/a", "1");
     const struct holdfast_comparison comparisons[] = {
         { .key = holdfast_text("lock"), .aspect = HOLDFAST_IS_ABSENT },
-        { .key = holdfast_text("app/a"), .aspect = HOLDFAST_HAS_VALUE, .relation = HOLDFAST_LESS, .value = holdfast_bytes("\xff", 1) },
-        { .key = holdfast_text("app/"), .is_prefix = true, .aspect = HOLDFAST_HAS_VERSION, .relation = HOLDFAST_EQUAL, .number = 1 },
+        { .key = holdfast_text("app/a"),
+          .aspect = HOLDFAST_HAS_VALUE,
+          .relation = HOLDFAST_LESS,
+          .value = holdfast_bytes("\xff", 1) },
+        { .key = holdfast_text("app/"),
+          .is_prefix = true,
+          .aspect = HOLDFAST_HAS_VERSION,
+          .relation = HOLDFAST_EQUAL,
+          .number = 1 },
     };
     const struct holdfast_op ops[] = {
         { .type = HOLDFAST_OP_SET, .key = holdfast_text("lock"), .value = holdfast_text("me") },
-        { .type = HOLDFAST_OP_ADD, .key = holdfast_text("app/n"), .value = holdfast_text("-9223372036854775808") },
+        { .type = HOLDFAST_OP_ADD,
+          .key = holdfast_text("app/n"),
+          .value = holdfast_text("-9223372036854775808") },
         { .type = HOLDFAST_OP_LIST, .key = holdfast_text("app/"), .value = holdfast_text("1") },
         { .type = HOLDFAST_OP_LIST },
         { .type = HOLDFAST_OP_GET, .key = holdfast_text("lock") },
@@ -385,7 +394,7 @@ TEST(limit_errors_name_the_limit)
 {
     struct holdfast_op *ops = calloc(10241, sizeof *ops);
     for (int i = 0; i < 10241; i++)
-        ops[i] = (struct holdfast_op) { .type = HOLDFAST_OP_GET, .key = holdfast_text("k") };
+        ops[i] = (struct holdfast_op){ .type = HOLDFAST_OP_GET, .key = holdfast_text("k") };
     struct holdfast_result *r = holdfast_batch(db, ops, 10241, NULL);
     expect(r, HOLDFAST_TOO_LARGE);
     ck_assert_ptr_nonnull(strstr(r->message, "10240"));
@@ -404,8 +413,8 @@ TEST(the_example_runs)
 {
     char command[1024], text[1024] = "";
     const char *top = getenv("top_builddir");
-    snprintf(command, sizeof command, "'%s/examples/holdfast-example' %s",
-             top == NULL ? "." : top, url);
+    snprintf(command, sizeof command, "'%s/examples/holdfast-example' %s", top == NULL ? "." : top,
+             url);
     FILE *output = popen(command, "re");
     ck_assert_ptr_nonnull(output);
     ck_assert_uint_gt(fread(text, 1, sizeof text - 1, output), 0);

@@ -16,7 +16,8 @@ uint16_t cluster_version_supported(void)
 struct blob *__wrap_command_encode_program(const struct kv_op *ops, uint32_t n)
 {
     struct blob *command = __real_command_encode_program(ops, n);
-    if (command != NULL && n == 1 && ops->type == KV_SET && slice_has_prefix(ops->key, slice_text("next/")))
+    if (command != NULL && n == 1 && ops->type == KV_SET &&
+        slice_has_prefix(ops->key, slice_text("next/")))
         command->data[0] = COMMAND_NEXT;
     return command;
 }

@@ -30,8 +30,11 @@ static void set_up(void)
     ck_assert(bind(listener, (struct sockaddr *)&at, sizeof at) == 0 &&
               getsockname(listener, (struct sockaddr *)&at, &(socklen_t){ sizeof at }) == 0);
     snprintf(address, sizeof address, "127.0.0.1:%u", ntohs(at.sin_port));
-    request = (struct http_client_request){ .address = address, .method = "POST", .path = "/p",
-                                            .headers = "A: b\r\n", .body = slice_text("hi"),
+    request = (struct http_client_request){ .address = address,
+                                            .method = "POST",
+                                            .path = "/p",
+                                            .headers = "A: b\r\n",
+                                            .body = slice_text("hi"),
                                             .response_max = BODY_MAX,
                                             .connect_timeout_ms = PATIENT_MS,
                                             .response_timeout_ms = PATIENT_MS };
@@ -110,13 +113,19 @@ TEST(an_http_upgrade_passes_the_connection_to_the_caller)
 TEST(invalid_responses_fail)
 {
     static const char *const replies[] = {
-        "", "HTTP/1.1 200 OK\r\n", "SSH-2.0\r\n\r\n", "HTTP/1.1 -20 OK\r\n\r\n",
-        "HTTP/1.1 101 Unrequested\r\n\r\n", "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhell",
-        "HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nhello!", "HTTP/1.1 200 OK\r\nContent-Length: -1\r\n\r\n",
+        "",
+        "HTTP/1.1 200 OK\r\n",
+        "SSH-2.0\r\n\r\n",
+        "HTTP/1.1 -20 OK\r\n\r\n",
+        "HTTP/1.1 101 Unrequested\r\n\r\n",
+        "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhell",
+        "HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nhello!",
+        "HTTP/1.1 200 OK\r\nContent-Length: -1\r\n\r\n",
     };
     for (size_t i = 0; i < sizeof replies / sizeof replies[0]; i++) {
         exchange(replies[i]);
-        ck_assert_msg(result.failure == HTTP_CLIENT_RESPONSE && result.status == 0, "%s", replies[i]);
+        ck_assert_msg(result.failure == HTTP_CLIENT_RESPONSE && result.status == 0, "%s",
+                      replies[i]);
     }
 }
 
@@ -178,7 +187,8 @@ TEST(blocked_lookups_are_limited_and_can_be_cancelled)
             lookup_cancel(lookup);
     }
     request.address = "localhost:1";
-    expect_failure(HTTP_CLIENT_RESOLVE, "cannot resolve the name: too many lookups, threads or open files");
+    expect_failure(HTTP_CLIENT_RESOLVE,
+                   "cannot resolve the name: too many lookups, threads or open files");
     calls = 0;
     close(fds[1]);
     event_base_dispatch(base);

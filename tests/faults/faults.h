@@ -37,15 +37,15 @@ enum fault_slot {
 /* Stops the state file between two commits.  The log is not affected. */
 enum fault_hold {
     FAULT_HOLD_NONE,
-    FAULT_HOLD_NEXT, /* the next commit changes this to FAULT_HOLD_WAITING, */
+    FAULT_HOLD_NEXT,    /* the next commit changes this to FAULT_HOLD_WAITING, */
     FAULT_HOLD_WAITING, /* and waits until the test changes it again */
 };
 
 enum fault_call {
-    FAULT_CALL_SYNC = 1,  /* fdatasync, fsync */
-    FAULT_CALL_PAGES = 2, /* a write to a file that is not O_DSYNC: LMDB's pages */
-    FAULT_CALL_META = 4,  /* a write to one that is: LMDB's meta pages */
-    FAULT_CALL_READ = 8,  /* pread: LMDB's reading of the meta pages at the start */
+    FAULT_CALL_SYNC = 1,   /* fdatasync, fsync */
+    FAULT_CALL_PAGES = 2,  /* a write to a file that is not O_DSYNC: LMDB's pages */
+    FAULT_CALL_META = 4,   /* a write to one that is: LMDB's meta pages */
+    FAULT_CALL_READ = 8,   /* pread: LMDB's reading of the meta pages at the start */
     FAULT_CALL_RANGE = 16, /* sync_file_range: a step of a paced flush */
 };
 

@@ -10,9 +10,9 @@
  *     rate FROM TO KB      and flow at so many kB/s; 0: unlimited
  *     drop FROM TO         connections that FROM made to TO are reset
  *     count                prints the bytes carried since the start
- *     record DIRECTORY     from now on the connecting side's bytes are also written there, each connection
- *                          to a file of its own, at most 4 MiB of it
- *     record               stops recording, so that a busy disk cannot hold up the links
+ *     record DIRECTORY     from now on the connecting side's bytes are also written there, each
+ * connection to a file of its own, at most 4 MiB of it record               stops recording, so
+ * that a busy disk cannot hold up the links
  *
  * What is held back is not lost: as with TCP over a cut wire, it arrives after the healing, if
  * the connection still stands.  The end of standard input ends the program. */
@@ -165,8 +165,8 @@ static void link_accept(const struct link *link)
     int out = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0);
     if (out < 0)
         die("socket");
-    bool failed = connect(out, (struct sockaddr *)&address, sizeof address) != 0 &&
-                  errno != EINPROGRESS;
+    bool failed =
+        connect(out, (struct sockaddr *)&address, sizeof address) != 0 && errno != EINPROGRESS;
     if (failed || n_pairs == PAIRS_MAX) {
         close(in);
         close(out);
@@ -219,9 +219,9 @@ static void segment_add(struct pipe *pipe, const unsigned char *bytes, size_t n)
     if (pipe->busy_until_us < 1000 * now_ms())
         pipe->busy_until_us = 1000 * now_ms();
     pipe->busy_until_us += rate > 0 ? 1000 * n / rate : 0;
-    *segment = (struct segment){
-        .end = n, .due_ms = pipe->busy_until_us / 1000 + delay_ms[pipe->from][pipe->to]
-    };
+    *segment =
+        (struct segment){ .end = n,
+                          .due_ms = pipe->busy_until_us / 1000 + delay_ms[pipe->from][pipe->to] };
     memcpy(segment->bytes, bytes, n);
     *(pipe->first != NULL ? &pipe->last->next : &pipe->first) = segment;
     pipe->last = segment;

@@ -1,10 +1,10 @@
 /* fuzz_apply.c - commands of all kinds, applied to a state machine that flushes, sweeps, dies and
- * comes back as the input says, to one that does not, and to the model (tests/statemachine/model/kv_model.h):
- * all results, reads and digests must be the same. */
+ * comes back as the input says, to one that does not, and to the model
+ * (tests/statemachine/model/kv_model.h): all results, reads and digests must be the same. */
 #include "tests/fuzz/fuzz.h"
 #include "tests/statemachine/model/kv_check.h"
-#include "tests/storage/memory_faults.h"
 #include "tests/statemachine/statemachine_fixture.h"
+#include "tests/storage/memory_faults.h"
 
 #include <holdfast/command_auth.h>
 #include <holdfast/command_header.h>
@@ -97,10 +97,15 @@ static struct blob *take_role(struct fuzz_input *in, struct slice name)
     return command_encode_role(&role);
 }
 
-static struct blob *take_token(struct fuzz_input *in, uint64_t id, struct slice name, struct slice role)
+static struct blob *take_token(struct fuzz_input *in, uint64_t id, struct slice name,
+                               struct slice role)
 {
     uint8_t lives = fuzz_u8(in);
-    struct auth_token token = { .id = id, .name = name, .digest = { 1 }, .n_roles = 1, .roles = { role },
+    struct auth_token token = { .id = id,
+                                .name = name,
+                                .digest = { 1 },
+                                .n_roles = 1,
+                                .roles = { role },
                                 .expires_ms = lives % 2 ? busy.last + lives / 8 : 0 };
     return command_encode_token(&token);
 }
@@ -117,7 +122,8 @@ static void apply_as(struct fuzz_input *in, uint64_t token)
 
 static void apply_auth(struct fuzz_input *in, uint8_t how)
 {
-    char role[] = { 'r', (char)('0' + how % 3), '\0' }, token[] = { 't', (char)('0' + how % 4), '\0' };
+    char role[] = { 'r', (char)('0' + how % 3), '\0' },
+         token[] = { 't', (char)('0' + how % 4), '\0' };
     uint64_t id = 1 + how % 4;
     switch (how / 4 % 8) {
     case 0:
@@ -143,7 +149,8 @@ static void apply_idempotent(struct fuzz_input *in, uint8_t how)
 {
     char key = (char)('a' + how % 4), done = (char)('a' + how / 4 % 8);
     uint8_t window_ms = fuzz_u8(in);
-    struct idempotency idempotency = { slice_of(&key, 1), slice_of(&done, 1), window_ms % 2, window_ms };
+    struct idempotency idempotency = { slice_of(&key, 1), slice_of(&done, 1), window_ms % 2,
+                                       window_ms };
     struct blob *command = generate(in, random_command);
     const struct command_result *result =
         apply_to_both(command_encode_idempotent(&idempotency, blob_slice(command)));

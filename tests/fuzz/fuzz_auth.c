@@ -1,7 +1,8 @@
 /* fuzz_auth.c - bytes of a connection, into the whole REST server with --auth.
  *
- * One token exists, and may read and write what begins with app/.  Whatever a client sends, with that token or without:
- * it sees no value of another key, and changes no other key, no role and no token. */
+ * One token exists, and may read and write what begins with app/.  Whatever a client sends, with
+ * that token or without: it sees no value of another key, and changes no other key, no role and no
+ * token. */
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/pipe.h"
 #include "tests/fuzz/rest_server.h"
@@ -31,9 +32,11 @@ static void make_identity(struct admission *admission)
     struct auth_token token = { .name = slice_text("app"), .n_roles = 1, .roles = { role.name } };
     struct credential credential;
     char why[WHY_MAX];
-    role.permissions[0] = (struct auth_permission){ .scope = GRANT_PREFIX, .access = ACCESS_WRITE,
+    role.permissions[0] = (struct auth_permission){ .scope = GRANT_PREFIX,
+                                                    .access = ACCESS_WRITE,
                                                     .key = slice_text("app/") };
-    FUZZ_MUST(admission_identify(admission, "Bearer " TOKEN, NULL, 0, &credential, why) && credential.kind == CREDENTIAL_TOKEN);
+    FUZZ_MUST(admission_identify(admission, "Bearer " TOKEN, NULL, 0, &credential, why) &&
+              credential.kind == CREDENTIAL_TOKEN);
     token.id = credential.id;
     memcpy(token.digest, credential.digest, sizeof token.digest);
     apply(command_encode_role(&role));

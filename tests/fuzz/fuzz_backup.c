@@ -1,7 +1,7 @@
 /* fuzz_backup.c - a stream of rows, read as `restore` does and in small parts as a follower does.
  * Each input is tried as it is, and with its checksums corrected. */
-#include "src/storage/snapshot/state_stream.h"
 #include "src/storage/snapshot/snapshot_private.h"
+#include "src/storage/snapshot/state_stream.h"
 #include "tests/fuzz/fuzz.h"
 
 #include <holdfast/node.h>
@@ -52,7 +52,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     for (size_t at = 0; at + 8 <= size;) {
         size_t end = at == 0 ? 24 : at + 8 + little_endian_get(data + at, 4);
         if (end + 8 <= size)
-            little_endian_put(sealed->data + end, sum = checksum(sum, slice_of(data + at, end - at)), 8);
+            little_endian_put(sealed->data + end,
+                              sum = checksum(sum, slice_of(data + at, end - at)), 8);
         at = end + 8;
     }
     check(slice_of(data, size));

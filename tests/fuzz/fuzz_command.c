@@ -20,14 +20,19 @@
 static void check_op(const struct kv_op *op, uint32_t left)
 {
     bool single = op->scope == SCOPE_KEY, guards = op->type == KV_GUARD;
-    bool claims = op->type == KV_POP && op->to.size > 0, puts = op->type == KV_SET || op->type == KV_APPEND || claims;
-    FUZZ_MUST(op->type >= KV_SET && op->type <= KV_TOUCH && op->type != KV_IMPORT && op->scope <= SCOPE_RANGE);
+    bool claims = op->type == KV_POP && op->to.size > 0,
+         puts = op->type == KV_SET || op->type == KV_APPEND || claims;
+    FUZZ_MUST(op->type >= KV_SET && op->type <= KV_TOUCH && op->type != KV_IMPORT &&
+              op->scope <= SCOPE_RANGE);
     FUZZ_MUST(op->key.size <= KEY_SIZE_MAX);
     FUZZ_MUST(op->key.size > 0 || !single || op->type == KV_SKIP);
-    FUZZ_MUST(op->end.size <= (op->scope == SCOPE_RANGE ? KEY_SIZE_MAX + 1 : claims ? KEY_SIZE_MAX : 0));
+    FUZZ_MUST(op->end.size <= (op->scope == SCOPE_RANGE ? KEY_SIZE_MAX + 1
+                               : claims                 ? KEY_SIZE_MAX
+                                                        : 0));
     FUZZ_MUST(op->value.size <= (puts || op->aspect == ASPECT_VALUE ? VALUE_SIZE_MAX : 0));
     FUZZ_MUST(op->condition <= CONDITION_EXISTS);
-    FUZZ_MUST(op->condition == CONDITION_NONE || (single && (op->type < KV_GUARD || op->type == KV_TOUCH)));
+    FUZZ_MUST(op->condition == CONDITION_NONE ||
+              (single && (op->type < KV_GUARD || op->type == KV_TOUCH)));
     FUZZ_MUST(op->type != KV_GET || single || op->deferrable ||
               (op->number >= 1 && op->number <= PAGE_KEYS_MAX));
     FUZZ_MUST(guards == (op->aspect != 0) && guards == (op->relation != 0));
@@ -35,7 +40,8 @@ static void check_op(const struct kv_op *op, uint32_t left)
     FUZZ_MUST(op->condition == CONDITION_REVISION || op->type == KV_REVERT || op->revision == 0);
     FUZZ_MUST(op->lease == 0 ? !claims : puts || op->type == KV_ADD);
     FUZZ_MUST(op->type == KV_ADD || (!op->has_min && !op->has_max));
-    FUZZ_MUST(op->type == KV_REVERT ? op->as_of != 0 && left == 0 : op->as_of == 0 || op->deferrable);
+    FUZZ_MUST(op->type == KV_REVERT ? op->as_of != 0 && left == 0
+                                    : op->as_of == 0 || op->deferrable);
 }
 
 /* Of roles, tokens and leases; the same bytes again. */
@@ -114,7 +120,8 @@ static void fuzz_command(struct slice bytes)
     FUZZ_MUST(command_is_readonly(bytes) == readonly);
     FUZZ_MUST(command_is_idempotent(bytes) == (command.idempotency.key.size > 0));
     if (idempotency_is_given(&command.idempotency)) {
-        struct blob *idempotency = command_encode_idempotent(&command.idempotency, blob_slice(again));
+        struct blob *idempotency =
+            command_encode_idempotent(&command.idempotency, blob_slice(again));
         blob_unref(again);
         again = idempotency;
     }

@@ -1,10 +1,11 @@
 /* fuzz_credential.c - an Authorization header, and the bodies that make roles and tokens.
  *
- * The first line of an input is the header, the rest is a body.  What is accepted keeps its meaning when it is encoded for
- * the log and read again; no header is taken for root unless it holds the root token. */
-#include "src/api/rest/json_reader.h"
-#include "src/api/rest/admin/auth_json.h"
+ * The first line of an input is the header, the rest is a body.  What is accepted keeps its meaning
+ * when it is encoded for the log and read again; no header is taken for root unless it holds the
+ * root token. */
 #include "src/admission/credential.h"
+#include "src/api/rest/admin/auth_json.h"
+#include "src/api/rest/json_reader.h"
 #include "tests/fuzz/fuzz.h"
 
 #include <holdfast/admission.h>
@@ -26,8 +27,10 @@ static void check_header(const char *header)
     FUZZ_MUST(credential.kind == CREDENTIAL_TOKEN && credential_read(header, &parsed, why));
     FUZZ_MUST(parsed.size == (credential.login.key != 0 ? LOGIN_TOKEN_SIZE : TOKEN_TEXT_SIZE));
     FUZZ_MUST(strlen(credential.name) <= IDENTITY_NAME_MAX);
-    FUZZ_MUST(admission_identify(admission, header, NULL, 1, &again, why)); /* now it is a recent one */
-    FUZZ_MUST(again.kind == credential.kind && again.id == credential.id && strcmp(again.name, credential.name) == 0 &&
+    FUZZ_MUST(
+        admission_identify(admission, header, NULL, 1, &again, why)); /* now it is a recent one */
+    FUZZ_MUST(again.kind == credential.kind && again.id == credential.id &&
+              strcmp(again.name, credential.name) == 0 &&
               auth_same_digest(again.digest, credential.digest));
 }
 

@@ -32,7 +32,8 @@ static void check_frame(const struct frame *frame)
             check_records(frame);
         break;
     case FRAME_FORWARD:
-        FUZZ_MUST(frame->forward.command.size > 0 && frame->forward.command.size <= COMMAND_SIZE_MAX);
+        FUZZ_MUST(frame->forward.command.size > 0 &&
+                  frame->forward.command.size <= COMMAND_SIZE_MAX);
         break;
     case FRAME_FORWARD_REPLY:
         FUZZ_MUST((frame->forward_reply.err == OK) == (frame->forward_reply.result.size > 0));
@@ -84,8 +85,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         }
         check_frame(&frame);
         struct blob *again = frame_encode(&frame);
-        FUZZ_MUST(slice_equal(blob_slice(again),
-                              slice_of(before.data, before.size - rest.size)));
+        FUZZ_MUST(slice_equal(blob_slice(again), slice_of(before.data, before.size - rest.size)));
         blob_unref(again);
     }
 }

@@ -9,7 +9,8 @@ enum { PIECE = 256, TURNS_PER_PIECE = 4, TURNS_TO_END = 5000 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static const char preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0"; /* and SETTINGS */
+    static const char preface[] =
+        "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0"; /* and SETTINGS */
     struct fuzz_input in = { data, size };
     rest_server_start(NULL);
     int fd = pipe_connect();

@@ -1,4 +1,5 @@
-/* fuzz_http.c - bytes of a connection, into the real HTTP server: input filter, evhttp and responses.
+/* fuzz_http.c - bytes of a connection, into the real HTTP server: input filter, evhttp and
+ * responses.
  *
  * Each input goes in twice, over two connections: at once, and in pieces.  The server must see the
  * same requests in it and answer the same, once for each, in order; it must end the connection
@@ -171,7 +172,8 @@ static void parse_responses(struct transcript *transcript)
         at = end + 4;
         if (status == 100) /* it depends on timing */
             continue;
-        FUZZ_MUST(transcript->n_answers < SEEN_MAX && (status == 200 || (status >= 400 && status <= 599)));
+        FUZZ_MUST(transcript->n_answers < SEEN_MAX &&
+                  (status == 200 || (status >= 400 && status <= 599)));
         bool head = transcript->n_answers < transcript->n_seen &&
                     transcript->seen[transcript->n_answers].method == HTTP_HEAD;
         transcript->status[transcript->n_answers++] = status;

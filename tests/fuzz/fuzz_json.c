@@ -2,9 +2,9 @@
  *
  * What is accepted is within limits, and says the same when it is written down anew.  The first
  * byte of an input chooses. */
-#include "src/client/buffer.h"
 #include "src/api/rest/batch_parser.h"
 #include "src/api/rest/json_reader.h"
+#include "src/client/buffer.h"
 #include "tests/fuzz/fuzz.h"
 
 #include <holdfast/command.h>
@@ -81,7 +81,8 @@ static void write_op(struct buffer *text, const struct kv_op *op)
 static void check_same(const struct kv_op *a, const struct kv_op *b, uint32_t n)
 {
     for (uint32_t i = 0; i < n; i++) {
-        FUZZ_MUST(a[i].type == b[i].type && a[i].scope == b[i].scope && a[i].condition == b[i].condition);
+        FUZZ_MUST(a[i].type == b[i].type && a[i].scope == b[i].scope &&
+                  a[i].condition == b[i].condition);
         FUZZ_MUST(a[i].revision == b[i].revision && a[i].number == b[i].number);
         FUZZ_MUST(a[i].min == b[i].min && a[i].max == b[i].max && slice_equal(a[i].to, b[i].to));
         FUZZ_MUST(a[i].aspect == b[i].aspect && a[i].relation == b[i].relation);

@@ -29,7 +29,8 @@ static void check_round_trips(struct arena *arena, const ProtobufCMessage *messa
     struct slice text = json_slice(&json);
     again = message_read_json(arena, message->descriptor, &text, &problem);
     bool lossy = memmem(json.data, json.size, "\\ufffd", 6) != NULL; /* a string was not UTF-8 */
-    FUZZ_MUST(again != NULL ? lossy || same_json(again, &json) : !was_json); /* JSON may nest less deeply */
+    FUZZ_MUST(again != NULL ? lossy || same_json(again, &json)
+                            : !was_json); /* JSON may nest less deeply */
     json_fini(&json);
 }
 
@@ -48,8 +49,10 @@ static void check_program(struct arena *arena, Etcd__TxnRequest *txn)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static const ProtobufCMessageDescriptor *const types[] = {
-        &etcd__txn_request__descriptor, &etcd__watch_request__descriptor,
-        &etcd__watch_response__descriptor, &etcd__lease_response__descriptor,
+        &etcd__txn_request__descriptor,
+        &etcd__watch_request__descriptor,
+        &etcd__watch_response__descriptor,
+        &etcd__lease_response__descriptor,
     };
     struct fuzz_input in = { data, size };
     struct arena arena = { 0 };

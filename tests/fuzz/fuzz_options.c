@@ -1,9 +1,9 @@
 /* fuzz_options.c - a configuration file, and each of its values.
  *
  * What is accepted is within bounds; what is refused is refused with a sentence. */
+#include "tests/fuzz/fuzz.h"
 #include <holdfast/log.h>
 #include <holdfast/options.h>
-#include "tests/fuzz/fuzz.h"
 
 #include <sys/mman.h>
 #include <unistd.h>

@@ -73,7 +73,8 @@ static void check_update(const struct raft_event *event, enum raft_status status
     if (status != RAFT_OK)
         FUZZ_MUST(u->what == 0 && u->ticket == 0 && u->n_msgs == 0 && u->n_reads == 0 &&
                   u->term == before->term && u->commit == before->commit);
-    FUZZ_MUST((u->ticket != 0) == ((u->what & (RAFT_SAVE_VOTE | RAFT_SAVE_ENTRIES | RAFT_SAVE_MARK)) != 0));
+    FUZZ_MUST((u->ticket != 0) ==
+              ((u->what & (RAFT_SAVE_VOTE | RAFT_SAVE_ENTRIES | RAFT_SAVE_MARK)) != 0));
     FUZZ_MUST(u->ticket == 0 || u->ticket > s.ticket);
     s.ticket = u->ticket != 0 ? u->ticket : s.ticket;
     FUZZ_MUST(u->term == before->term || u->what & RAFT_SAVE_VOTE);
@@ -127,7 +128,8 @@ static void fill_message(struct fuzz_input *in, struct raft_msg *msg)
         return;
     case RAFT_APPEND:
         msg->append.prev = near(in, s.last);
-        msg->append.prev_term = near(in, msg->append.prev <= s.last ? s.terms[msg->append.prev] : 1);
+        msg->append.prev_term =
+            near(in, msg->append.prev <= s.last ? s.terms[msg->append.prev] : 1);
         msg->append.commit = near(in, s.last);
         msg->append.n = flags % (ENTRIES_MAX + 1);
         return;
@@ -230,8 +232,12 @@ static void run_event(struct fuzz_input *in)
 
 static void boot(struct fuzz_input *in)
 {
-    struct raft_config config = { .self = SELF, .election_min_ms = 100, .election_max_ms = 200,
-                                  .heartbeat_ms = 20, .batch_entries = 4, .max_inflight = 3 };
+    struct raft_config config = { .self = SELF,
+                                  .election_min_ms = 100,
+                                  .election_max_ms = 200,
+                                  .heartbeat_ms = 20,
+                                  .batch_entries = 4,
+                                  .max_inflight = 3 };
     struct raft_boot boot = { .members = { .n = PEERS } };
     uint8_t shape = fuzz_u8(in);
     config.pre_vote = shape & 1;

@@ -2,13 +2,13 @@
  * and keys, percent-encoded and back.
  *
  * The first line of an input is the target, the second If-Match, the third If-None-Match. */
-#include "src/client/buffer.h"
-#include <holdfast/base64.h>
-#include "src/api/rest/cursor.h"
 #include "src/api/parameters.h"
-#include <holdfast/percent.h>
+#include "src/api/rest/cursor.h"
+#include "src/client/buffer.h"
 #include "src/http/request/query.h"
 #include "tests/fuzz/fuzz.h"
+#include <holdfast/base64.h>
+#include <holdfast/percent.h>
 
 /* ---- a request that is only these */
 
@@ -139,15 +139,16 @@ static void check_target(struct http_request *request)
 {
     struct slice target = request->target;
     const char *mark = target.size > 0 ? memchr(target.data, '?', target.size) : NULL;
-    size_t path_size = mark != NULL ? (size_t)(mark - (const char *)target.data) : target.size, size;
+    size_t path_size = mark != NULL ? (size_t)(mark - (const char *)target.data) : target.size,
+           size;
     unsigned char *path = malloc(path_size + 1), *space = malloc(target.size + 1);
     FUZZ_MUST(path != NULL && space != NULL);
     if (percent_decode(slice_of(target.data, path_size), false, path, &size)) {
         FUZZ_MUST(size <= path_size);
         check_key(slice_of(path, size));
     }
-    if (mark != NULL && query_parse(slice_of(mark + 1, target.size - path_size - 1), &request->query,
-                                    space) == NULL) {
+    if (mark != NULL && query_parse(slice_of(mark + 1, target.size - path_size - 1),
+                                    &request->query, space) == NULL) {
         FUZZ_MUST(request->query.n <= QUERY_PARAMETERS_MAX);
         for (unsigned i = 0; i < request->query.n; i++) {
             const struct query_parameter *parameter = &request->query.parameters[i];

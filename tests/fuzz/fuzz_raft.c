@@ -1,8 +1,9 @@
 /* fuzz_raft.c - a few Raft cores whose events are all read from the input: ticks, delivered,
  * lost and repeated messages, finished disk writes, crashes, restarts and client requests.
  *
- * The driver and the invariants are the simulator's (tests/sim/core/core_driver.c, core_invariants.c); only
- * chance is replaced.  So core_run_seed here is what the simulator calls a run. */
+ * The driver and the invariants are the simulator's (tests/sim/core/core_driver.c,
+ * core_invariants.c); only chance is replaced.  So core_run_seed here is what the simulator calls a
+ * run. */
 #include "tests/fuzz/fuzz.h"
 #include "tests/sim/core/core.h"
 
@@ -63,7 +64,8 @@ static void start(struct core_world *w)
     config.max_inflight = 1 + fuzz_below(&choices, 6);
     w->n = w->members.n = w->options.voters + w->options.learners;
     for (uint32_t i = 0; i < w->n; i++)
-        w->members.at[i] = (struct raft_member){ .id = i + 1, .voter = i < w->options.voters,
+        w->members.at[i] = (struct raft_member){ .id = i + 1,
+                                                 .voter = i < w->options.voters,
                                                  .witness = w->options.witnesses >> i & 1 };
     for (uint32_t i = 0; i < w->n; i++) {
         struct core_node *n = w->node[i];

@@ -21,7 +21,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     FUZZ_MUST(record.index == index && index != 0 && record.term != 0);
     FUZZ_MUST(record.payload.size <= COMMAND_SIZE_MAX);
     FUZZ_MUST(record_unknown_part(&record) != NULL || record.kind == RAFT_DATA ||
-              record.kind == RAFT_MEMBERS || (record.kind == RAFT_NOOP && record.payload.size == 0));
+              record.kind == RAFT_MEMBERS ||
+              (record.kind == RAFT_NOOP && record.payload.size == 0));
     struct blob *again = record_encode(&record);
     FUZZ_MUST(slice_equal(blob_slice(again), bytes));
     blob_unref(again);
@@ -39,8 +40,10 @@ size_t LLVMFuzzerCustomMutator(uint8_t *data, size_t size, size_t max_size, unsi
     if (size < HEADER_END || seed % 16 == 0)
         return size;
     struct fuzz_input in = { data, INDEX_SIZE };
-    uint64_t sum = checksum(fuzz_number(&in, INDEX_SIZE), slice_of(data + INDEX_SIZE, RECORD_HEADER_SIZE - 8));
-    fuzz_put_u64(data + HEADER_END - 8, checksum(sum, slice_of(data + HEADER_END, size - HEADER_END)));
+    uint64_t sum =
+        checksum(fuzz_number(&in, INDEX_SIZE), slice_of(data + INDEX_SIZE, RECORD_HEADER_SIZE - 8));
+    fuzz_put_u64(data + HEADER_END - 8,
+                 checksum(sum, slice_of(data + HEADER_END, size - HEADER_END)));
     return size;
 }
 #endif

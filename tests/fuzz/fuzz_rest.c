@@ -1,6 +1,7 @@
 /* fuzz_rest.c - bytes of a connection, into the whole REST server.
  *
- * Every response is well-formed; when the client is gone nothing waits any more, and the node holds what its log says. */
+ * Every response is well-formed; when the client is gone nothing waits any more, and the node holds
+ * what its log says. */
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/pipe.h"
 #include "tests/fuzz/rest_server.h"

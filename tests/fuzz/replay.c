@@ -1,6 +1,6 @@
 /* replay.c - the main function of a fuzz target without a fuzzer.  It runs the files named, or else
- * the corpus: for the program fuzz_NAME the archive NAME.tar and the regressions in the folder NAME,
- * both in $top_srcdir/tests/fuzz/corpus. */
+ * the corpus: for the program fuzz_NAME the archive NAME.tar and the regressions in the folder
+ * NAME, both in $top_srcdir/tests/fuzz/corpus. */
 #include "tests/fuzz/fuzz.h"
 
 #include <glob.h>

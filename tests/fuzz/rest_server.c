@@ -1,13 +1,13 @@
 /* rest_server.c - runs the API server and a one-node cluster in the fuzzer's thread, and checks
  * that every response is well-formed. */
+#include "tests/fuzz/rest_server.h"
 #include "src/api/json_scan.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/pipe.h"
-#include "tests/fuzz/rest_server.h"
 
+#include <holdfast/api.h>
 #include <holdfast/http.h>
 #include <holdfast/log.h>
-#include <holdfast/api.h>
 
 #include <cjson/cJSON.h>
 #include <event2/event.h>
@@ -93,9 +93,11 @@ static void forget_no_peer(struct network *net, raft_id id)
 
 static void start_node(void)
 {
-    static const struct network_ops ops = { send_nothing, flush_nothing, linger_nothing, set_no_peer, forget_no_peer, NULL };
-    struct node_host host = { .now_ms = now_ms, .now_us = now_us, .wall_ms = now_ms, .wake = wake,
-                              .refused = refused };
+    static const struct network_ops ops = { send_nothing, flush_nothing,  linger_nothing,
+                                            set_no_peer,  forget_no_peer, NULL };
+    struct node_host host = {
+        .now_ms = now_ms, .now_us = now_us, .wall_ms = now_ms, .wake = wake, .refused = refused
+    };
     struct storage_options storage = { .wake = storage_wake };
     struct node_config config = { .http_addr = "node1.example:8001",
                                   .n_members = 1,
@@ -120,8 +122,8 @@ static void start_node(void)
     disk = memory_disk_new(&config.identity);
     log_store = log_memory_open(disk, &storage);
     state_store = state_memory_open(disk, &storage);
-    FUZZ_MUST(node_new(&config, &host, log_store, state_store, NULL, &network, &rest_node, message) ==
-              OK);
+    FUZZ_MUST(node_new(&config, &host, log_store, state_store, NULL, &network, &rest_node,
+                       message) == OK);
 }
 
 static void turn_node(void)
@@ -154,14 +156,16 @@ void rest_server_limit_turns(int turns, int max)
 void rest_server_start(struct admission *admission)
 {
     struct api_config config = { .listen = "",
-                                    .default_timeout_ms = 500,
-                                    .max_timeout_ms = 1000,
-                                    .idempotency_window_ms = 60 * 1000,
-                                    .connections_max = 8,
-                                    .now_ms = now_ms,
-                                    .now_us = now_us, .wall_ms = now_ms, .cpu_us = now_us,
-                                    .admission = admission,
-                                    .storage = "memory" };
+                                 .default_timeout_ms = 500,
+                                 .max_timeout_ms = 1000,
+                                 .idempotency_window_ms = 60 * 1000,
+                                 .connections_max = 8,
+                                 .now_ms = now_ms,
+                                 .now_us = now_us,
+                                 .wall_ms = now_ms,
+                                 .cpu_us = now_us,
+                                 .admission = admission,
+                                 .storage = "memory" };
     char message[HTTP_MESSAGE_MAX];
     struct node_status status;
     if (base == NULL) {

@@ -28,7 +28,9 @@ static void write_seed(const char *target, const char *name, const struct slice 
 
 static void write_frames(const struct samples *samples)
 {
-    struct envelope envelope = { .cluster = 1, .from = 1, .to = 2, .n_frames = 1, .cluster_version = CLUSTER_VERSION_FIRST };
+    struct envelope envelope = {
+        .cluster = 1, .from = 1, .to = 2, .n_frames = 1, .cluster_version = CLUSTER_VERSION_FIRST
+    };
     unsigned char head[ENVELOPE_SIZE];
     struct slice all[1 + SAMPLE_FRAMES];
     struct blob *blobs[SAMPLE_FRAMES];
@@ -63,13 +65,19 @@ static void write_records(const struct samples *samples)
 static void write_commands(const struct samples *samples)
 {
     struct member_info member = sample_member();
-    struct command_result failed = { .err = ERR_CONDITION_FAILED, .revision = 63, .index = 1042,
-                                     .term = 7, .failed_op = 2, .failed_revision = 9 };
+    struct command_result failed = { .err = ERR_CONDITION_FAILED,
+                                     .revision = 63,
+                                     .index = 1042,
+                                     .term = 7,
+                                     .failed_op = 2,
+                                     .failed_revision = 9 };
     struct blob *announce = command_encode_announce(&member), *bad = result_encode(&failed);
     struct slice command = slice_of("\0", 1), result = slice_of("\1", 1);
-    write_seed("command", "seed-batch", (struct slice[]){ command, blob_slice(samples->command) }, 2);
+    write_seed("command", "seed-batch", (struct slice[]){ command, blob_slice(samples->command) },
+               2);
     write_seed("command", "seed-announce", (struct slice[]){ command, blob_slice(announce) }, 2);
-    write_seed("command", "seed-result", (struct slice[]){ result, blob_slice(samples->result) }, 2);
+    write_seed("command", "seed-result", (struct slice[]){ result, blob_slice(samples->result) },
+               2);
     write_seed("command", "seed-failed", (struct slice[]){ result, blob_slice(bad) }, 2);
     struct kv_result of_txn[2];
     struct command_result sample = sample_txn_result(of_txn);
@@ -86,27 +94,35 @@ static void write_queue_commands(void)
 {
     struct slice jobs = slice_text("jobs/");
     const struct kv_op ops[] = {
-        { KV_GUARD, SCOPE_PREFIX, jobs, .aspect = ASPECT_COUNT, .relation = RELATION_LT, .number = 3, .skip = 1 },
+        { KV_GUARD, SCOPE_PREFIX, jobs, .aspect = ASPECT_COUNT, .relation = RELATION_LT,
+          .number = 3, .skip = 1 },
         { KV_APPEND, SCOPE_PREFIX, jobs, .value = jobs },
-        { KV_GUARD, .key = jobs, .aspect = ASPECT_NUMBER, .relation = RELATION_GT, .number = UINT64_MAX },
-        { KV_ADD, .key = jobs, .has_min = true, .has_max = true, .max = 5, .lease = 1, .ttl_ms = 5000 },
+        { KV_GUARD, .key = jobs, .aspect = ASPECT_NUMBER, .relation = RELATION_GT,
+          .number = UINT64_MAX },
+        { KV_ADD, .key = jobs, .has_min = true, .has_max = true, .max = 5, .lease = 1,
+          .ttl_ms = 5000 },
         { KV_POP, SCOPE_PREFIX, jobs, .to = slice_text("running/"), .lease = 1 },
     };
     struct blob *command = command_encode_program(ops, sizeof ops / sizeof ops[0]);
-    write_seed("command", "seed-queue", (struct slice[]){ slice_of("\0", 1), blob_slice(command) }, 2);
+    write_seed("command", "seed-queue", (struct slice[]){ slice_of("\0", 1), blob_slice(command) },
+               2);
     blob_unref(command);
 }
 
 static void write_auth_commands(void)
 {
-    struct auth_role role = { .name = slice_text("app"), .n = 3,
+    struct auth_role role = { .name = slice_text("app"),
+                              .n = 3,
                               .permissions = {
                                   { GRANT_PREFIX, ACCESS_READ, 0, slice_text("app/") },
                                   { GRANT_KEY, ACCESS_WRITE, 0, slice_text("a") },
                                   { GRANT_ADMIN, 0, AREA_MEMBERS | AREA_BACKUP, { NULL, 0 } },
                               } };
-    struct auth_token token = { .id = 0x0123456789abcdef, .name = slice_text("billing"), .digest = { 1 },
-                                .expires_ms = 1800000000000, .n_roles = 2,
+    struct auth_token token = { .id = 0x0123456789abcdef,
+                                .name = slice_text("billing"),
+                                .digest = { 1 },
+                                .expires_ms = 1800000000000,
+                                .n_roles = 2,
                                 .roles = { slice_text("app"), slice_text("root") } };
     struct kv_op op = { .type = KV_SET, .key = slice_text("a"), .value = slice_text("1") };
     struct blob *batch = command_encode_program(&op, 1);
@@ -125,12 +141,14 @@ static void write_auth_commands(void)
                            command_encode_lease_time(100, lease.granted),
                            command_encode_as_user(token.id, 0, blob_slice(batch)),
                            command_encode_idempotent(&idempotency, blob_slice(batch)) };
-    static const char *const names[] = { "seed-role",      "seed-token", "seed-no-role",
-                                         "seed-no-token",  "seed-time",  "seed-compact",
-                                         "seed-window",    "seed-lease", "seed-expiry",
-                                         "seed-keepalive", "seed-lease-time", "seed-as",    "seed-once" };
+    static const char *const names[] = { "seed-role",      "seed-token",      "seed-no-role",
+                                         "seed-no-token",  "seed-time",       "seed-compact",
+                                         "seed-window",    "seed-lease",      "seed-expiry",
+                                         "seed-keepalive", "seed-lease-time", "seed-as",
+                                         "seed-once" };
     for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) {
-        write_seed("command", names[i], (struct slice[]){ slice_of("\0", 1), blob_slice(all[i]) }, 2);
+        write_seed("command", names[i], (struct slice[]){ slice_of("\0", 1), blob_slice(all[i]) },
+                   2);
         blob_unref(all[i]);
     }
     blob_unref(batch);

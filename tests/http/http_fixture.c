@@ -22,7 +22,7 @@ static struct tls *tls;
 /* ---- the server under test */
 
 size_t fixture_error_body(void *arg, int status, const char *code, const char *message, char *out,
-                         size_t size)
+                          size_t size)
 {
     (void)arg;
     int n = snprintf(out, size, "{\"status\":%d,\"code\":\"%s\",\"message\":\"%s\"}", status, code,
@@ -94,7 +94,8 @@ static void open_server(size_t buffered_max, uint32_t headers_patience, uint32_t
                                   .priority = 1,
                                   .tls = tls };
     char message[HTTP_MESSAGE_MAX];
-    ck_assert_msg(http_server_new(base, &config, fixture_handle, fixture_error_body, NULL, &server, message) == OK,
+    ck_assert_msg(http_server_new(base, &config, fixture_handle, fixture_error_body, NULL, &server,
+                                  message) == OK,
                   "%s", message);
     port = http_server_port(server);
 }

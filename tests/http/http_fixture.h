@@ -30,14 +30,14 @@ enum {
 extern struct event_base *base;
 extern struct http_server *server;
 extern uint16_t port;
-extern uint32_t n_handled;             /* requests that the handler has seen */
+extern uint32_t n_handled; /* requests that the handler has seen */
 extern char last_path[256];
-extern struct http_request *held[16];  /* by /hold: to be answered by the test */
+extern struct http_request *held[16]; /* by /hold: to be answered by the test */
 extern uint32_t n_held;
-extern char got[256 * 1024];           /* what was read last */
+extern char got[256 * 1024]; /* what was read last */
 
 void fixture_setup(void);
-void fixture_setup_patient(void); /* for tests that are not about timeouts */
+void fixture_setup_patient(void);          /* for tests that are not about timeouts */
 void fixture_restart(size_t buffered_max); /* with another limit and longer timeouts */
 void fixture_teardown(void);
 http_handler_fn fixture_handle;

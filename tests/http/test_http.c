@@ -128,7 +128,8 @@ TEST(a_client_that_waits_for_100_continue_gets_it)
     close(fd);
     /* What is too large is refused before it is sent. */
     check_refused_text("PUT /a HTTP/1.1\r\n" HOST "Content-Length: 1572865\r\n"
-                       "Expect: 100-continue\r\n\r\n", 413);
+                       "Expect: 100-continue\r\n\r\n",
+                       413);
     check_refused_text("PUT /a HTTP/1.1\r\n" HOST "Content-Length: 5\r\nExpect: tea\r\n\r\n", 417);
 }
 
@@ -247,9 +248,9 @@ TEST(ambiguous_requests_are_refused_and_closed)
 TEST(a_head_request_that_is_refused_gets_no_body)
 {
     static const char *const texts[] = {
-        "HEAD /a HTTP/1.1\r\n\r\n",                         /* found in the head */
-        "HEAD /a HTTP/1.1\r\nA\n",                           /* before it is whole */
-        "HEAD /%zz HTTP/1.1\r\n" HOST "\r\n",                /* after it was */
+        "HEAD /a HTTP/1.1\r\n\r\n",           /* found in the head */
+        "HEAD /a HTTP/1.1\r\nA\n",            /* before it is whole */
+        "HEAD /%zz HTTP/1.1\r\n" HOST "\r\n", /* after it was */
         "HEAD /a HTTP/1.1\r\n" HOST "Content-Length: 9999999999\r\n\r\n",
     };
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
@@ -259,7 +260,8 @@ TEST(a_head_request_that_is_refused_gets_no_body)
             tool_turn(base, cut > 0 ? 5 : 0);
             exchange(fd, texts[i] + cut, strlen(texts[i]) - cut, NULL);
             const char *end = strstr(got, "\r\n\r\n");
-            ck_assert_msg(strncmp(got, "HTTP/1.1 4", 10) == 0 && end != NULL, "%s: %s", texts[i], got);
+            ck_assert_msg(strncmp(got, "HTTP/1.1 4", 10) == 0 && end != NULL, "%s: %s", texts[i],
+                          got);
             ck_assert_msg(end[4] == '\0', "%s: a body: %s", texts[i], got);
             close(fd);
         }
@@ -360,9 +362,9 @@ TEST(an_error_follows_the_responses_to_earlier_requests)
 
 TEST(pipelined_requests_are_answered_in_order_however_they_are_split)
 {
-    const char *text = GET("/first") POST("/body", "5", "12345") GET("/third?x=1")
-        "PUT /c HTTP/1.1\r\n" HOST "Transfer-Encoding: chunked\r\n\r\n"
-        "3\r\nabc\r\n3\r\ndef\r\n0\r\n\r\n" GET("/last");
+    const char *text = GET("/first") POST("/body", "5", "12345")
+        GET("/third?x=1") "PUT /c HTTP/1.1\r\n" HOST "Transfer-Encoding: chunked\r\n\r\n"
+                          "3\r\nabc\r\n3\r\ndef\r\n0\r\n\r\n" GET("/last");
     size_t size = strlen(text);
     for (size_t cut = 0; cut <= size; cut++) {
         int fd = tool_connect(port);
@@ -399,10 +401,22 @@ TEST(a_request_may_come_byte_by_byte)
 TEST(random_bytes_and_splits_do_no_harm)
 {
     static const char *const parts[] = {
-        GET("/a"), "HEAD /b HTTP/1.1\r\n" HOST "\r\n", POST("/c", "4", "abcd"), "\r\n", "\n", "5",
-        "PUT /c HTTP/1.1\r\n" HOST "Transfer-Encoding: chunked\r\n\r\n", "3\r\nabc\r\n",
-        "0\r\n\r\n", "Expect: 100-continue\r\n", "GET ", "Content-Length: 3\r\n", "%", "?",
-        "PUT /e HTTP/1.1\r\n" HOST "Content-Length: 2\r\nExpect: 100-continue\r\n\r\n", "/hold",
+        GET("/a"),
+        "HEAD /b HTTP/1.1\r\n" HOST "\r\n",
+        POST("/c", "4", "abcd"),
+        "\r\n",
+        "\n",
+        "5",
+        "PUT /c HTTP/1.1\r\n" HOST "Transfer-Encoding: chunked\r\n\r\n",
+        "3\r\nabc\r\n",
+        "0\r\n\r\n",
+        "Expect: 100-continue\r\n",
+        "GET ",
+        "Content-Length: 3\r\n",
+        "%",
+        "?",
+        "PUT /e HTTP/1.1\r\n" HOST "Content-Length: 2\r\nExpect: 100-continue\r\n\r\n",
+        "/hold",
     };
     srand(20240607);
     for (int round = 0; round < 400; round++) {
@@ -488,9 +502,10 @@ TEST(a_request_outlives_its_server)
 
 TEST(invalid_or_busy_listen_addresses_are_reported)
 {
-    static const char *const wrong[] = { "", ":", "localhost", "localhost:", "localhost:x",
-                                         "localhost:65536", "a b:1", "[::1:80", "::1:80",
-                                         "localhost:-1", "http://localhost:80" };
+    static const char *const wrong[] = {
+        "",      ":",       "localhost", "localhost:",   "localhost:x",        "localhost:65536",
+        "a b:1", "[::1:80", "::1:80",    "localhost:-1", "http://localhost:80"
+    };
     char host[256], why[HTTP_MESSAGE_MAX];
     uint16_t number;
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
@@ -510,9 +525,13 @@ TEST(invalid_or_busy_listen_addresses_are_reported)
     struct http_server *other;
     snprintf(taken, sizeof taken, "127.0.0.1:%u", port);
     config.address = taken;
-    ck_assert_int_eq(http_server_new(base, &config, fixture_handle, fixture_error_body, NULL, &other, why), ERR_LOCKED);
+    ck_assert_int_eq(
+        http_server_new(base, &config, fixture_handle, fixture_error_body, NULL, &other, why),
+        ERR_LOCKED);
     ck_assert_ptr_nonnull(strstr(why, "is in use"));
     config.address = "no-such-host.invalid:80";
-    ck_assert_int_eq(http_server_new(base, &config, fixture_handle, fixture_error_body, NULL, &other, why), ERR_NOT_FOUND);
+    ck_assert_int_eq(
+        http_server_new(base, &config, fixture_handle, fixture_error_body, NULL, &other, why),
+        ERR_NOT_FOUND);
     ck_assert_ptr_nonnull(strstr(why, "cannot be resolved"));
 }

@@ -39,12 +39,12 @@ TEST(an_oversized_request_is_refused_with_the_limit)
     check_refused_text("PUT /a HTTP/1.1\r\n" HOST "Content-Length: 1572865\r\n\r\n", 413);
     ck_assert_ptr_nonnull(strstr(got, "1572864"));
     /* A client that sends without waiting still gets to read why. */
-    int n = snprintf(text, sizeof text,
-                     "PUT /a HTTP/1.1\r\n" HOST "Content-Length: %d\r\n\r\n", BODY_MAX + 1);
+    int n = snprintf(text, sizeof text, "PUT /a HTTP/1.1\r\n" HOST "Content-Length: %d\r\n\r\n",
+                     BODY_MAX + 1);
     memset(text + n, 'a', BODY_MAX + 1);
     check_refused(text, (size_t)n + BODY_MAX + 1, 413);
-    n = snprintf(text, sizeof text, "PUT /a HTTP/1.1\r\n" HOST
-                                    "Transfer-Encoding: chunked\r\n\r\n100000\r\n");
+    n = snprintf(text, sizeof text,
+                 "PUT /a HTTP/1.1\r\n" HOST "Transfer-Encoding: chunked\r\n\r\n100000\r\n");
     memset(text + n, 'a', 1024 * 1024);
     memcpy(text + n + 1024 * 1024, "\r\n80001\r\n", 9);
     check_refused(text, (size_t)n + 1024 * 1024 + 9, 413);
@@ -57,8 +57,8 @@ TEST(a_refused_body_is_drained_before_closing)
      * clients then never read the response. */
     static char block[1024 * 1024];
     int fd = tool_connect(port);
-    ck_assert(tool_send_text(base, fd, "PUT /a HTTP/1.1\r\n" HOST
-                                       "Content-Length: 16777216\r\n\r\n"));
+    ck_assert(
+        tool_send_text(base, fd, "PUT /a HTTP/1.1\r\n" HOST "Content-Length: 16777216\r\n\r\n"));
     for (int i = 0; i < 16; i++)
         ck_assert_msg(tool_send(base, fd, block, sizeof block), "cut after %d MiB", i);
     tool_read(base, fd, got, sizeof got, NULL, WAIT_MS, NULL);
@@ -92,16 +92,16 @@ static uint64_t push(int fd, char filling, uint64_t limit)
 TEST(an_unterminated_chunk_size_line_is_refused)
 {
     int fd = tool_connect(port);
-    ck_assert(tool_send_text(base, fd, "PUT /a HTTP/1.1\r\n" HOST
-                                       "Transfer-Encoding: chunked\r\n\r\n"));
+    ck_assert(
+        tool_send_text(base, fd, "PUT /a HTTP/1.1\r\n" HOST "Transfer-Encoding: chunked\r\n\r\n"));
     tool_turn(base, 10);
     ck_assert(exchange(fd, "000000000000000000000000", 24, NULL));
     check_status("endless size", 400);
     close(fd);
     /* Endless digits in the first write, too. */
     fd = tool_connect(port);
-    ck_assert(tool_send_text(base, fd, "PUT /a HTTP/1.1\r\n" HOST
-                                       "Transfer-Encoding: chunked\r\n\r\n"));
+    ck_assert(
+        tool_send_text(base, fd, "PUT /a HTTP/1.1\r\n" HOST "Transfer-Encoding: chunked\r\n\r\n"));
     (void)push(fd, '0', 1024 * 1024);
     tool_read(base, fd, got, sizeof got, NULL, WAIT_MS, NULL);
     check_status("endless size", 400);
@@ -151,7 +151,8 @@ TEST(a_flood_of_pipelined_requests_is_served_without_piling_up)
     }
     ck_assert_uint_eq(n_handled, MANY);
     size_t record = secure_wanted() ? 16 * 1024 : 0; /* is read whole */
-    ck_assert_msg(most <= 3 * HEADERS_MAX + record, "%llu bytes were read ahead", (unsigned long long)most);
+    ck_assert_msg(most <= 3 * HEADERS_MAX + record, "%llu bytes were read ahead",
+                  (unsigned long long)most);
     free(flood);
     close(fd);
 }
@@ -217,8 +218,8 @@ TEST(slow_bodies_time_out)
     ck_assert_uint_lt(ms, BODY_MS * 3);
     close(fd);
     fd = tool_connect(port);
-    ck_assert(tool_send_text(base, fd, "PUT /a HTTP/1.1\r\n" HOST
-                                       "Transfer-Encoding: chunked\r\n\r\n1000\r\n"));
+    ck_assert(tool_send_text(
+        base, fd, "PUT /a HTTP/1.1\r\n" HOST "Transfer-Encoding: chunked\r\n\r\n1000\r\n"));
     drip(fd, 'a');
     check_status("slow chunk", 408);
     close(fd);
@@ -406,7 +407,8 @@ static int send_part_of_body(int size)
 {
     char head[128];
     int fd = tool_connect(port);
-    int n = snprintf(head, sizeof head, "PUT /a HTTP/1.1\r\n" HOST "Content-Length: %d\r\n\r\n", size + 1);
+    int n = snprintf(head, sizeof head, "PUT /a HTTP/1.1\r\n" HOST "Content-Length: %d\r\n\r\n",
+                     size + 1);
     char *body = calloc(1, (size_t)size);
     ck_assert(tool_send(base, fd, head, (size_t)n));
     (void)tool_send(base, fd, body, (size_t)size);
@@ -459,7 +461,8 @@ TEST(tiny_chunks_do_not_keep_a_buffer_each)
     fixture_restart(HELD);
     int fd = tool_connect(port);
     setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int));
-    ck_assert(tool_send_text(base, fd, "PUT /a HTTP/1.1\r\n" HOST "Transfer-Encoding: chunked\r\n\r\n"));
+    ck_assert(
+        tool_send_text(base, fd, "PUT /a HTTP/1.1\r\n" HOST "Transfer-Encoding: chunked\r\n\r\n"));
     size_t heap = heap_bytes();
     for (int i = 0; i < CHUNKS; i++) {
         uint64_t before = stats().bytes_in;
@@ -482,7 +485,8 @@ TEST(a_pipelined_byte_does_not_keep_the_buffer_of_the_last_body)
     fixture_restart(HELD);
     int fd = tool_connect(port);
     for (uint32_t ahead = 0; ahead < 2; ahead++) {
-        ck_assert(tool_send_text(base, fd, head) && tool_send(base, fd, body_and_a_byte, SIZE + ahead));
+        ck_assert(tool_send_text(base, fd, head) &&
+                  tool_send(base, fd, body_and_a_byte, SIZE + ahead));
         wait_held(ahead + 1);
         reply(held[ahead], 200, slice_text("done"));
         tool_read(base, fd, got, sizeof got, "done", WAIT_MS, NULL);
@@ -507,8 +511,9 @@ TEST(the_body_of_a_request_counts_for_as_long_as_its_stream_lasts)
     int fd = tool_connect(port);
     ck_assert(tool_send_text(base, fd, head) && tool_send(base, fd, bytes, SIZE));
     wait_held(1);
-    struct http_stream *stream = http_reply_stream(held[0], "text/plain", NULL, 0, HTTP_STREAM_LIVE,
-                                                   &(struct http_stream_events){ on_stream, on_stream, &calls });
+    struct http_stream *stream =
+        http_reply_stream(held[0], "text/plain", NULL, 0, HTTP_STREAM_LIVE,
+                          &(struct http_stream_events){ on_stream, on_stream, &calls });
     while (http_stream_send(stream, blob_copy(slice_of(bytes, SIZE))))
         continue;
     while (calls == 0)
@@ -552,7 +557,8 @@ TEST(trusted_connections_are_exempt_from_the_memory_limit)
     char *body = malloc(BODY_MAX);
     memset(body, 'x', BODY_MAX);
     char head[128];
-    int n = snprintf(head, sizeof head, "PUT /a HTTP/1.1\r\n" HOST "Content-Length: %d\r\n\r\n", BODY_MAX);
+    int n = snprintf(head, sizeof head, "PUT /a HTTP/1.1\r\n" HOST "Content-Length: %d\r\n\r\n",
+                     BODY_MAX);
     ck_assert(tool_send(base, fd, head, (size_t)n));
     ck_assert(tool_send(base, fd, body, BODY_MAX));
     tool_read(base, fd, got, sizeof got, "\r\n\r\n", WAIT_MS, NULL);
@@ -578,9 +584,11 @@ static int without_descriptors(void)
     tool_turn(base, 400);
     getrusage(RUSAGE_SELF, &after);
     long cpu_ms = (after.ru_utime.tv_sec + after.ru_stime.tv_sec - before.ru_utime.tv_sec -
-                   before.ru_stime.tv_sec) * 1000 +
+                   before.ru_stime.tv_sec) *
+                      1000 +
                   (after.ru_utime.tv_usec + after.ru_stime.tv_usec - before.ru_utime.tv_usec -
-                   before.ru_stime.tv_usec) / 1000;
+                   before.ru_stime.tv_usec) /
+                      1000;
     if (stats().connections_open != 0 || stats().connections_refused == 0)
         return 2;
     if (cpu_ms > 200)

@@ -2,10 +2,10 @@
  * chunks. */
 #include "src/http/request/chunked_body.h"
 #include "src/http/request/guard.h"
-#include <holdfast/percent.h>
 #include "src/http/request/header_list.h"
 #include "src/http/request/query.h"
 #include "tests/support/test.h"
+#include <holdfast/percent.h>
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -93,8 +93,8 @@ TEST(a_malformed_query_is_refused)
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
         struct query query;
         unsigned char space[32];
-        ck_assert_msg(query_parse(slice_text(wrong[i]), &query, space) != NULL,
-                      "'%s' was accepted", wrong[i]);
+        ck_assert_msg(query_parse(slice_text(wrong[i]), &query, space) != NULL, "'%s' was accepted",
+                      wrong[i]);
     }
     char many[512] = "";
     for (int i = 0; i <= QUERY_PARAMETERS_MAX; i++)
@@ -130,7 +130,8 @@ static int parse_head(const char *text, size_t size, struct head *head, struct r
     case SCAN_END:
         break;
     }
-    return head_check((const unsigned char *)text, end, BODY_MAX, head, refusal) ? 0 : refusal->status;
+    return head_check((const unsigned char *)text, end, BODY_MAX, head, refusal) ? 0
+                                                                                 : refusal->status;
 }
 
 TEST(the_number_of_headers_is_limited)
@@ -141,7 +142,8 @@ TEST(the_number_of_headers_is_limited)
     for (int n = 1; n <= HEADER_COUNT_MAX + 1; n++) {
         at = stpcpy(at, "a:\r\n");
         strcpy(at, "\r\n");
-        ck_assert_int_eq(parse_head(text, strlen(text), &head, &refusal), n > HEADER_COUNT_MAX ? 431 : 0);
+        ck_assert_int_eq(parse_head(text, strlen(text), &head, &refusal),
+                         n > HEADER_COUNT_MAX ? 431 : 0);
     }
 }
 
@@ -193,7 +195,7 @@ TEST(malformed_request_heads_are_refused)
         int status;
         const char *text;
     } cases[] = {
-        { 400, GET "\r\n" },                                               /* no Host */
+        { 400, GET "\r\n" }, /* no Host */
         { 400, GET HOST "Host: b\r\n\r\n" },
         { 400, GET "Host: a b\r\n\r\n" },
         { 400, GET "Host: a,b\r\n\r\n" },
@@ -204,7 +206,7 @@ TEST(malformed_request_heads_are_refused)
         { 400, GET HOST ": no name\r\n\r\n" },
         { 400, GET HOST "A: b\rc\r\n\r\n" },
         { 400, GET HOST "A: \x01\r\n\r\n" },
-        { 400, GET "Host: a\n\r\n" },                                      /* bare line feed */
+        { 400, GET "Host: a\n\r\n" }, /* bare line feed */
         { 400, "GET / HTTP/1.1\nHost: a\n\n" },
         { 400, "\r\n" GET HOST "\r\n" },
         { 400, "GET http://a/ HTTP/1.1\r\n" HOST "\r\n" },
@@ -318,8 +320,8 @@ TEST(a_request_head_is_found_however_it_is_split)
         for (size_t seen = 0; seen < size && seen < whole; seen++) {
             size_t end = 0;
             struct refusal refusal;
-            enum scan scan = scan_head((const unsigned char *)text, size, seen, HEADERS_MAX, &end,
-                                       &refusal);
+            enum scan scan =
+                scan_head((const unsigned char *)text, size, seen, HEADERS_MAX, &end, &refusal);
             ck_assert_msg(scan == (size < whole ? SCAN_MORE : SCAN_END), "size %zu seen %zu", size,
                           seen);
             ck_assert(scan == SCAN_MORE || end == whole);
@@ -358,7 +360,8 @@ static enum scan scan_chunks(const char *text, size_t step, size_t *total, int *
     *total = 0;
     for (size_t at = 0; at < size; at += step) {
         size_t used, n = size - at < step ? size - at : step;
-        bool valid = chunk_scan(&scanner, (const unsigned char *)text + at, n, BODY_MAX, &used, &refusal);
+        bool valid =
+            chunk_scan(&scanner, (const unsigned char *)text + at, n, BODY_MAX, &used, &refusal);
         *status = refusal.status;
         if (!valid)
             return SCAN_REFUSED;
@@ -386,13 +389,20 @@ TEST(malformed_chunks_are_refused)
         int status;
         const char *text;
     } cases[] = {
-        { 400, "0x5\r\nhello\r\n" },       { 400, "+5\r\nhello\r\n" },
-        { 400, "-5\r\n" },                 { 400, " 5\r\n" },
-        { 400, "5 \r\nhello\r\n" },        { 400, "5;a=b\r\nhello\r\n" },
-        { 400, "\r\n" },                   { 400, "5\nhello\r\n" },
-        { 400, "5\r\nhelloX\n0\r\n\r\n" }, { 400, "5\r\nhello0\r\n\r\n" },
-        { 400, "000000000" },              { 413, "3e9\r\n" },
-        { 400, "0\r\nTrailer: a\r\n" },    { 413, "ffffffff\r\n" },
+        { 400, "0x5\r\nhello\r\n" },
+        { 400, "+5\r\nhello\r\n" },
+        { 400, "-5\r\n" },
+        { 400, " 5\r\n" },
+        { 400, "5 \r\nhello\r\n" },
+        { 400, "5;a=b\r\nhello\r\n" },
+        { 400, "\r\n" },
+        { 400, "5\nhello\r\n" },
+        { 400, "5\r\nhelloX\n0\r\n\r\n" },
+        { 400, "5\r\nhello0\r\n\r\n" },
+        { 400, "000000000" },
+        { 413, "3e9\r\n" },
+        { 400, "0\r\nTrailer: a\r\n" },
+        { 413, "ffffffff\r\n" },
         { 413, "5\r\nhello\r\n3e4\r\n" },
         { 400, "0\r\nContent-Length: 5\r\n\r\n" },
     };

@@ -61,7 +61,9 @@ const char *history_value(const struct linear_history *history, struct value val
 {
     static char text[24];
     snprintf(text, sizeof text, "%" PRId64, value.integer);
-    return value.what == ABSENT ? NULL : value.what == INTEGER ? text : history->values.text[value.what - TEXTS];
+    return value.what == ABSENT    ? NULL
+           : value.what == INTEGER ? text
+                                   : history->values.text[value.what - TEXTS];
 }
 
 /* What is written as it was read is an integer. */
@@ -108,22 +110,33 @@ void linear_add(struct linear_history *history, const struct linear_op *op)
         history->ops = memory_grow(history->ops, history->capacity, sizeof *history->ops);
     }
     struct operation *mine = &history->ops[history->n++];
-    *mine = (struct operation){ .process = op->process, .call = op->call, .end = op->end,
-                                .outcome = op->outcome, .failed_step = op->failed_step,
-                                .failed_revision = op->failed_revision, .n = op->n,
-                                .n_if = op->n_if, .n_else = op->n_else, .otherwise = op->otherwise };
+    *mine = (struct operation){ .process = op->process,
+                                .call = op->call,
+                                .end = op->end,
+                                .outcome = op->outcome,
+                                .failed_step = op->failed_step,
+                                .failed_revision = op->failed_revision,
+                                .n = op->n,
+                                .n_if = op->n_if,
+                                .n_else = op->n_else,
+                                .otherwise = op->otherwise };
     if (op->outcome == LINEAR_UNKNOWN)
         mine->end = UINT64_MAX;
     mine->steps = memory_new_array(op->n > 0 ? op->n : 1, sizeof *mine->steps);
     for (uint32_t i = 0; i < op->n; i++) {
         const struct linear_step *from = &op->steps[i];
-        mine->steps[i] = (struct step){ .kind = from->kind, .condition = from->condition,
+        mine->steps[i] = (struct step){ .kind = from->kind,
+                                        .condition = from->condition,
                                         .key = names_number(&history->keys, from->key),
-                                        .expected = from->expected, .found = from->found,
-                                        .found_known = from->found_known, .by = from->by,
-                                        .bounded = from->bounded, .bound = from->bound,
+                                        .expected = from->expected,
+                                        .found = from->found,
+                                        .found_known = from->found_known,
+                                        .by = from->by,
+                                        .bounded = from->bounded,
+                                        .bound = from->bound,
                                         .value = value_of(history, from->value),
-                                        .revision = from->revision, .version = from->version };
+                                        .revision = from->revision,
+                                        .version = from->version };
     }
 }
 

@@ -54,8 +54,8 @@ struct component {
     const struct operation **ops; /* by time of call */
     uint32_t n;
     uint32_t n_keys;
-    uint32_t n_values; /* above each `what` */
-    uint32_t *keys; /* slot -> key */
+    uint32_t n_values;  /* above each `what` */
+    uint32_t *keys;     /* slot -> key */
     bool is_for_report; /* the search gets stuck at a stale read, not at the write before it */
 };
 
@@ -71,7 +71,7 @@ static inline bool step_reads(const struct step *step)
 /* ---- search.c */
 struct search_result {
     enum linear_verdict verdict;
-    uint32_t *order;   /* bad: the longest order found, then what could not follow; owned */
+    uint32_t *order; /* bad: the longest order found, then what could not follow; owned */
     uint32_t n_order;
 };
 /* Only operations called before `horizon` take part, and what had not returned by then is open;
@@ -90,6 +90,7 @@ struct key_state {
     uint32_t value;
     uint32_t unused; /* zero: states are compared bytewise */
 };
-bool linear_apply(const struct operation *op, bool open, struct key_state *state, struct key_state *undo);
+bool linear_apply(const struct operation *op, bool open, struct key_state *state,
+                  struct key_state *undo);
 
 #endif

@@ -60,9 +60,11 @@ static bool read_kind(const cJSON *object, struct linear_step *step, char *messa
     else if (strcmp(op, "claim") == 0)
         step->kind = LINEAR_CLAIM;
     else
-        return reject_line(message, "\"op\" is none of get, set, delete, cas, add, compare, append, pop, claim, batch, txn");
+        return reject_line(message, "\"op\" is none of get, set, delete, cas, add, compare, "
+                                    "append, pop, claim, batch, txn");
     if (strcmp(op, "cas") == 0 && cJSON_GetObjectItemCaseSensitive(object, "expected") == NULL)
-        return reject_line(message, "a cas needs \"expected\", a revision (0: the key does not exist)");
+        return reject_line(message,
+                           "a cas needs \"expected\", a revision (0: the key does not exist)");
     return true;
 }
 
@@ -82,7 +84,9 @@ static bool read_step(const cJSON *object, struct linear_step *step, char *messa
         return reject_line(message, "an add needs \"by\", an integer as text");
     step->by = by != NULL ? strtoll(by, NULL, 10) : 0;
     const char *number = text_of(object, "number_below"), *count = text_of(object, "count_below");
-    step->bounded = number != NULL ? LINEAR_NUMBER : count != NULL ? LINEAR_COUNT : LINEAR_UNBOUNDED;
+    step->bounded = number != NULL  ? LINEAR_NUMBER
+                    : count != NULL ? LINEAR_COUNT
+                                    : LINEAR_UNBOUNDED;
     step->bound = strtoll(number != NULL ? number : count != NULL ? count : "0", NULL, 10);
     uint64_t expected;
     if (!number_of(object, "expected", LINEAR_NOT_KNOWN, &expected) ||

@@ -25,7 +25,7 @@ enum linear_kind {
     LINEAR_DELETE,
     LINEAR_ADD,     /* to a 64-bit integer; an absent key counts as 0 */
     LINEAR_COMPARE, /* only as comparison of a transaction */
-    /* The key of these is a prefix, whose state is a queue of values from 1 to LINEAR_ITEMS - 1.  It
+    /* The key of these is a prefix, whose state is a queue of values from 1 to LINEAR_ITEMS - 1. It
      * holds at most LINEAR_QUEUE_MAX, so each append must depend on a comparison of the count. */
     LINEAR_APPEND,
     LINEAR_POP,
@@ -36,7 +36,8 @@ enum { LINEAR_QUEUE_MAX = 4, LINEAR_ITEMS = 1 << 14 };
 /* What must be below a step's `bound`. */
 enum linear_bound {
     LINEAR_UNBOUNDED,
-    LINEAR_NUMBER, /* compare: the key's integer; add: the sum, or its outcome is LINEAR_CONDITION */
+    LINEAR_NUMBER, /* compare: the key's integer; add: the sum, or its outcome is LINEAR_CONDITION
+                    */
     LINEAR_COUNT,  /* compare: the length of the queue */
 };
 
@@ -59,30 +60,30 @@ enum linear_outcome {
 struct linear_step {
     enum linear_kind kind;
     const char *key;
-    const char *value;     /* set: what is written; get, pop, claim: what was read, NULL: absent; add: the sum, NULL: not reported;
-                              compare: what it must be, NULL: anything */
-    int64_t by;            /* add */
+    const char *value; /* set: what is written; get, pop, claim: what was read, NULL: absent; add:
+                          the sum, NULL: not reported; compare: what it must be, NULL: anything */
+    int64_t by;        /* add */
     enum linear_bound bounded;
     int64_t bound;
     enum linear_condition condition;
     uint64_t expected;
-    bool found;            /* delete, OK: the key was there; compare: it must be there, or must not */
+    bool found; /* delete, OK: the key was there; compare: it must be there, or must not */
     bool found_known;
-    uint64_t revision;     /* set and get, OK: the key's after it, delete: the store's;
-                              or LINEAR_NOT_KNOWN */
-    uint64_t version;      /* the same; compare: what it must be; or LINEAR_NOT_KNOWN */
+    uint64_t revision; /* set and get, OK: the key's after it, delete: the store's;
+                          or LINEAR_NOT_KNOWN */
+    uint64_t version;  /* the same; compare: what it must be; or LINEAR_NOT_KNOWN */
 };
 
-/* One or more steps, all or nothing, in order.  Of a transaction the first `n_if` are comparisons, and the last `n_else`
- * are done if one of these does not hold, in place of the others. */
+/* One or more steps, all or nothing, in order.  Of a transaction the first `n_if` are comparisons,
+ * and the last `n_else` are done if one of these does not hold, in place of the others. */
 struct linear_op {
     uint64_t process;
-    uint64_t call, end;    /* any clock that all share; end means nothing if unknown */
+    uint64_t call, end; /* any clock that all share; end means nothing if unknown */
     enum linear_outcome outcome;
     uint32_t failed_step;
     uint64_t failed_revision; /* condition: the key's then; 0: absent; or LINEAR_NOT_KNOWN */
     uint32_t n, n_if, n_else;
-    bool otherwise;        /* OK: a comparison did not hold */
+    bool otherwise; /* OK: a comparison did not hold */
     struct linear_step *steps;
 };
 

@@ -55,7 +55,8 @@ static bool changes_something(const struct operation *op)
 static void print_step(const struct linear_history *history, const struct step *step, bool reported,
                        FILE *out)
 {
-    static const char *const kinds[] = { "get", "set", "delete", "add", "if", "append", "pop", "claim" };
+    static const char *const kinds[] = { "get", "set",    "delete", "add",
+                                         "if",  "append", "pop",    "claim" };
     const char *value = history_value(history, step->value);
     fprintf(out, " %s %s", kinds[step->kind], history->keys.text[step->key]);
     if (step->kind == LINEAR_SET || step->kind == LINEAR_APPEND)
@@ -63,7 +64,8 @@ static void print_step(const struct linear_history *history, const struct step *
     if (step->kind == LINEAR_ADD)
         fprintf(out, " %+" PRId64, step->by);
     if (step->bounded != LINEAR_UNBOUNDED)
-        fprintf(out, " %s below %" PRId64, step->bounded == LINEAR_COUNT ? "count" : "number", step->bound);
+        fprintf(out, " %s below %" PRId64, step->bounded == LINEAR_COUNT ? "count" : "number",
+                step->bound);
     if (step->kind == LINEAR_COMPARE) {
         if (value != NULL)
             fprintf(out, " is %s", value);
@@ -79,7 +81,8 @@ static void print_step(const struct linear_history *history, const struct step *
         fprintf(out, " if it exists");
     if (!reported)
         return;
-    if (step->kind == LINEAR_GET || step->kind == LINEAR_ADD || step->kind == LINEAR_POP || step->kind == LINEAR_CLAIM)
+    if (step->kind == LINEAR_GET || step->kind == LINEAR_ADD || step->kind == LINEAR_POP ||
+        step->kind == LINEAR_CLAIM)
         fprintf(out, " -> %s", value != NULL ? value : "absent");
     if (step->kind == LINEAR_DELETE && step->found_known)
         fprintf(out, " -> %s", step->found ? "was there" : "was absent");
@@ -121,8 +124,10 @@ static void print_state(const struct linear_history *history, const struct compo
                         const struct key_state *state, FILE *out)
 {
     for (uint32_t i = 0; i < c->n_keys; i++) {
-        const char *value = history_value(history, (struct value){ state[i].integer, state[i].value });
-        fprintf(out, "  %s is %s", history->keys.text[c->keys[i]], value != NULL ? value : "absent");
+        const char *value =
+            history_value(history, (struct value){ state[i].integer, state[i].value });
+        fprintf(out, "  %s is %s", history->keys.text[c->keys[i]],
+                value != NULL ? value : "absent");
         if (value != NULL && state[i].revision != LINEAR_NOT_KNOWN)
             fprintf(out, ", revision %" PRIu64, state[i].revision);
         if (value != NULL)

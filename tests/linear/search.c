@@ -12,7 +12,8 @@ enum { MEMO_BYTES_MAX = 16 * 1024 * 1024 };
 
 /* ---- the model */
 
-/* A queue is an integer in base DIGITS, whose lowest digit is the first item.  A claim adds LINEAR_ITEMS to its digit. */
+/* A queue is an integer in base DIGITS, whose lowest digit is the first item.  A claim adds
+ * LINEAR_ITEMS to its digit. */
 enum { DIGITS = 2 * LINEAR_ITEMS };
 
 static int64_t queue_length(int64_t queue)
@@ -23,7 +24,8 @@ static int64_t queue_length(int64_t queue)
 static bool is_within_bound(const struct step *step, const struct key_state *key)
 {
     return step->bounded == LINEAR_UNBOUNDED ||
-           (step->bounded == LINEAR_COUNT ? queue_length(key->integer) : key->integer + step->by) < step->bound;
+           (step->bounded == LINEAR_COUNT ? queue_length(key->integer) : key->integer + step->by) <
+               step->bound;
 }
 
 static bool condition_may_hold(const struct step *step, const struct key_state *key)
@@ -91,7 +93,9 @@ static bool apply_set(const struct step *step, struct value value, bool open, st
     if (key->value != ABSENT && revision != LINEAR_NOT_KNOWN && key->revision != LINEAR_NOT_KNOWN &&
         revision < key->revision)
         return false;
-    *key = (struct key_state){ .revision = revision, .version = version, .value = value.what, .integer = value.integer };
+    *key = (struct key_state){
+        .revision = revision, .version = version, .value = value.what, .integer = value.integer
+    };
     return true;
 }
 
@@ -101,7 +105,8 @@ static bool apply_add(const struct step *step, bool open, struct key_state *key)
     struct value sum = { key->integer, INTEGER };
     if (key->value > INTEGER || __builtin_add_overflow(sum.integer, step->by, &sum.integer))
         return false;
-    if (!open && step->value.what != ABSENT && (step->value.what != INTEGER || step->value.integer != sum.integer))
+    if (!open && step->value.what != ABSENT &&
+        (step->value.what != INTEGER || step->value.integer != sum.integer))
         return false;
     return apply_set(step, sum, open, key);
 }
@@ -120,7 +125,8 @@ static bool apply_pop(const struct step *step, bool open, struct key_state *key)
 {
     if (!open && step->value.integer != key->integer % LINEAR_ITEMS)
         return false;
-    return key->integer == 0 || apply_set(step, (struct value){ key->integer / DIGITS, INTEGER }, open, key);
+    return key->integer == 0 ||
+           apply_set(step, (struct value){ key->integer / DIGITS, INTEGER }, open, key);
 }
 
 static bool apply_claim(const struct step *step, bool open, struct key_state *key)
@@ -131,14 +137,16 @@ static bool apply_claim(const struct step *step, bool open, struct key_state *ke
     int64_t item = key->integer / place % DIGITS;
     if (!open && step->value.integer != item)
         return false;
-    return item == 0 || apply_set(step, (struct value){ key->integer + LINEAR_ITEMS * place, INTEGER }, open, key);
+    return item == 0 ||
+           apply_set(step, (struct value){ key->integer + LINEAR_ITEMS * place, INTEGER }, open,
+                     key);
 }
 
 static bool comparison_holds(const struct step *step, const struct key_state *key)
 {
     bool exists = key->value != ABSENT;
-    return is_within_bound(step, key) &&
-           (step->value.what == ABSENT || is_value(step, key)) && (!step->found_known || step->found == exists) &&
+    return is_within_bound(step, key) && (step->value.what == ABSENT || is_value(step, key)) &&
+           (!step->found_known || step->found == exists) &&
            (step->version == LINEAR_NOT_KNOWN || step->version == (exists ? key->version : 0));
 }
 
@@ -176,7 +184,7 @@ static bool takes_else_branch(const struct operation *op, const struct key_state
 /* Changes `state` if the operation could have had its answer there; `undo` gets the state of the
  * keys of its steps, in order, for model_undo. */
 bool linear_apply(const struct operation *op, bool open, struct key_state *state,
-                 struct key_state *undo)
+                  struct key_state *undo)
 {
     uint32_t done = 0;
     bool fits = true;
@@ -225,8 +233,8 @@ static struct bucket *memo_find(const struct memo *memo, uint32_t hash, const un
     for (size_t at = hash;; at++) {
         struct bucket *bucket = &memo->table[at & (memo->table_size - 1)];
         if (bucket->entry == 0 ||
-            (bucket->hash == hash &&
-             memcmp(memo->bytes + (bucket->entry - 1) * memo->size_each, bytes, memo->size_each) == 0))
+            (bucket->hash == hash && memcmp(memo->bytes + (bucket->entry - 1) * memo->size_each,
+                                            bytes, memo->size_each) == 0))
             return bucket;
     }
 }
@@ -241,7 +249,8 @@ static void memo_grow(struct memo *memo)
     memo->table = memory_new_array(memo->table_size, sizeof *memo->table);
     for (size_t i = 0; i < old_size; i++)
         if (old[i].entry != 0)
-            *memo_find(memo, old[i].hash, memo->bytes + (old[i].entry - 1) * memo->size_each) = old[i];
+            *memo_find(memo, old[i].hash, memo->bytes + (old[i].entry - 1) * memo->size_each) =
+                old[i];
     free(old);
 }
 
@@ -350,8 +359,10 @@ static void list_build(struct run *run, const bool *skip)
     for (size_t i = 0; i < n; i++) {
         struct event *event = &run->events[i];
         bool open = is_open(run, c->ops[moments[i].op]);
-        *event = (struct event){ .at = moments[i].at, .op = moments[i].op,
-                                 .is_return = moments[i].is_return, .prev = last[open] };
+        *event = (struct event){ .at = moments[i].at,
+                                 .op = moments[i].op,
+                                 .is_return = moments[i].is_return,
+                                 .prev = last[open] };
         last[open]->next = event;
         last[open] = event;
         if (event->is_return)
@@ -372,7 +383,8 @@ static bool is_placed(const struct run *run, uint32_t op)
 static uint64_t revision_of(const struct operation *op, const struct step *step)
 {
     bool absent = step->kind == LINEAR_GET && step->value.what == ABSENT;
-    return op->outcome == LINEAR_OK && !absent && step->kind != LINEAR_COMPARE ? step->revision : LINEAR_NOT_KNOWN;
+    return op->outcome == LINEAR_OK && !absent && step->kind != LINEAR_COMPARE ? step->revision
+                                                                               : LINEAR_NOT_KNOWN;
 }
 
 static int by_revision(const void *a, const void *b)
@@ -416,7 +428,7 @@ static void rank_all(struct run *run, const bool *skip)
 }
 
 static bool is_minimal(const struct run *run, struct ranks *ranks, uint64_t revision,
-                     const struct operation *op)
+                       const struct operation *op)
 {
     while (ranks->first < ranks->n && is_placed(run, ranks->at[ranks->first].op))
         ranks->first++;
@@ -458,7 +470,8 @@ static void ranks_rewind(struct run *run, const struct operation *op)
 static bool has_run(const struct operation *op, uint32_t k, enum linear_kind kind)
 {
     bool is_else = k >= op->n - op->n_else;
-    return op->outcome == LINEAR_OK && op->steps[k].kind == kind && k >= op->n_if && is_else == op->otherwise;
+    return op->outcome == LINEAR_OK && op->steps[k].kind == kind && k >= op->n_if &&
+           is_else == op->otherwise;
 }
 
 static void count_reads(struct run *run, const struct operation *op, int by)
@@ -479,7 +492,8 @@ static void count_usage(struct run *run, const bool *skip)
         for (uint32_t k = 0; k < c->ops[i]->n; k++) {
             const struct step *step = &c->ops[i]->steps[k];
             run->usage[step->value.what].writes += step->kind == LINEAR_SET;
-            run->usage[step->value.what].open_writes += step->kind == LINEAR_SET && is_open(run, c->ops[i]);
+            run->usage[step->value.what].open_writes +=
+                step->kind == LINEAR_SET && is_open(run, c->ops[i]);
         }
     }
 }
@@ -544,7 +558,8 @@ static enum effect effect_of(struct run *run, const struct operation *op)
     if (has_failed(run, op))
         return effect;
     for (uint32_t i = 0; i < op->n; i++) {
-        const struct key_state *was = &run->undo[run->n_undo + i], *is = &state_of(run)[op->steps[i].slot];
+        const struct key_state *was = &run->undo[run->n_undo + i],
+                               *is = &state_of(run)[op->steps[i].slot];
         if (was->value != is->value || was->version != is->version)
             return CHANGES_A_KEY;
         if (was->revision != is->revision)
@@ -599,12 +614,14 @@ static void unplace(struct run *run, const struct placed *placed)
 static bool place(struct run *run, struct event *call)
 {
     const struct operation *op = run->c->ops[call->op];
-    if (!in_rank(run, op) || !linear_apply(op, is_open(run, op), state_of(run), run->undo + run->n_undo))
+    if (!in_rank(run, op) ||
+        !linear_apply(op, is_open(run, op), state_of(run), run->undo + run->n_undo))
         return false;
     enum effect effect = effect_of(run, op);
     if (is_open(run, op) && effect == NO_EFFECT)
         return false; /* it might as well not have happened */
-    struct placed placed = { call, run->n_undo, *floor_of(run), effect == NO_EFFECT && !deletes_blindly(op) };
+    struct placed placed = { call, run->n_undo, *floor_of(run),
+                             effect == NO_EFFECT && !deletes_blindly(op) };
     count_reads(run, op, -1);
     bool fits = effect != CHANGES_A_KEY || (take_revision(run, op) && !strands_a_read(run, op));
     run->probe[call->op / 8] |= (unsigned char)(1u << (call->op % 8));
@@ -695,7 +712,8 @@ void search(const struct component *component, uint64_t horizon, const bool *ski
     list_build(&run, skip);
     rank_all(&run, skip);
     count_usage(&run, skip);
-    *result = (struct search_result){ .verdict = walk(&run), .order = run.best,
+    *result = (struct search_result){ .verdict = walk(&run),
+                                      .order = run.best,
                                       .n_order = run.deepest + 1 };
     for (uint32_t i = 0; i <= component->n_keys; i++)
         free(run.ranks[i].at);

@@ -63,7 +63,8 @@ TEST(concurrent_operations_may_come_in_either_order)
     good(OP(1, SET(a, x), 1, 10, ok) OP(2, SET(a, y), 1, 10, ok) OP(3, GET(a, x), 11, 12, ok));
     good(OP(1, SET(a, x), 1, 10, ok) OP(2, SET(a, y), 1, 10, ok) OP(3, GET(a, y), 11, 12, ok));
     good(OP(1, SET(a, x), 1, 10, ok) OP(2, NONE(a), 2, 9, ok) OP(3, GET(a, x), 2, 9, ok));
-    good(OP(1, "\"op\":\"delete\",\"key\":\"a\"", 0, 10, ok) OP(2, SET(a, x), 1, 10, ok) OP(3, NONE(a), 11, 12, ok));
+    good(OP(1, "\"op\":\"delete\",\"key\":\"a\"", 0, 10, ok) OP(2, SET(a, x), 1, 10, ok)
+             OP(3, NONE(a), 11, 12, ok));
     /* what only touches overlaps */
     good(OP(1, SET(a, x), 1, 5, ok) OP(2, NONE(a), 5, 9, ok));
 }
@@ -160,15 +161,17 @@ TEST(batches_are_all_or_nothing_over_their_keys)
     /* one batch reports an old revision and a new one of a key */
     good(OP(1, SET(a, x) AT(5, 1), 1, 2, ok)
              OP(1, BATCH("{" GET(a, x) AT(5, 1) "},{" SET(a, y) AT(6, 2) "}"), 3, 4, ok)
-             OP(1, GET(a, y) AT(6, 2), 5, 6, ok));
+                 OP(1, GET(a, y) AT(6, 2), 5, 6, ok));
     /* later operations see what earlier ones left */
     good(OP(1, BATCH("{" SET(a, x) "},{" GET(a, x) "},{" DELETE(a, true) "}"), 1, 2, ok)
              OP(2, NONE(a), 3, 4, ok));
 }
 
-#define ADD(key, by, value) "\"op\":\"add\",\"key\":\"" #key "\",\"by\":\"" #by "\",\"value\":\"" #value "\""
+#define ADD(key, by, value) \
+    "\"op\":\"add\",\"key\":\"" #key "\",\"by\":\"" #by "\",\"value\":\"" #value "\""
 #define TXN(succeeded, comparisons, then, otherwise)                                               \
-    "\"op\":\"txn\",\"succeeded\":" succeeded ",\"if\":[" comparisons "],\"then\":[" then "],\"else\":[" otherwise "]"
+    "\"op\":\"txn\",\"succeeded\":" succeeded ",\"if\":[" comparisons "]," \
+    "\"then\":[" then "],\"else\":[" otherwise "]"
 #define IF(key, what) "{\"op\":\"compare\",\"key\":\"" #key "\"," what "}"
 #define VALUE(value) "\"value\":\"" #value "\""
 
@@ -182,25 +185,31 @@ TEST(the_checker_verifies_the_results_of_increments)
     bad(OPEN(1, ADD(n, 1, 1), 1) OP(2, ADD(n, 1, 1), 2, 4, ok) OP(2, GET(n, 3), 5, 6, ok));
     bad(OP(1, SET(n, x), 1, 2, ok) OP(1, ADD(n, 1, 1), 3, 4, ok));
     /* It must not wrap, and the one that would, fails. */
-    bad(OP(1, SET(n, 9223372036854775807), 1, 2, ok) OP(1, ADD(n, 1, -9223372036854775808), 3, 4, ok));
-    bad(OP(1, SET(n, 9223372036854775807), 1, 2, ok) OPEN(1, ADD(n, 1, 0), 3) OP(1, GET(n, -9223372036854775808), 4, 5, ok));
+    bad(OP(1, SET(n, 9223372036854775807), 1, 2, ok)
+            OP(1, ADD(n, 1, -9223372036854775808), 3, 4, ok));
+    bad(OP(1, SET(n, 9223372036854775807), 1, 2, ok) OPEN(1, ADD(n, 1, 0), 3)
+            OP(1, GET(n, -9223372036854775808), 4, 5, ok));
 }
 
 TEST(transactions_apply_exactly_one_branch)
 {
 #define TAKE(succeeded) \
-    TXN(succeeded, IF(lock, "\"found\":false"), "{" SET(lock, you) "}", "{" GET(lock, me) "},{" ADD(tries, 1, 1) "}")
-    good(OP(1, SET(lock, me), 1, 2, ok) OP(2, TAKE("false"), 3, 4, ok) OP(3, GET(lock, me), 5, 6, ok)
-             OP(3, GET(tries, 1), 7, 8, ok));
-    good(OP(2, TAKE("true"), 3, 4, ok) OP(3, GET(lock, you), 5, 6, ok) OP(3, NONE(tries), 7, 8, ok));
+    TXN(succeeded, IF(lock, "\"found\":false"), "{" SET(lock, you) "}", \
+        "{" GET(lock, me) "},{" ADD(tries, 1, 1) "}")
+    good(OP(1, SET(lock, me), 1, 2, ok) OP(2, TAKE("false"), 3, 4, ok)
+             OP(3, GET(lock, me), 5, 6, ok) OP(3, GET(tries, 1), 7, 8, ok));
+    good(OP(2, TAKE("true"), 3, 4, ok) OP(3, GET(lock, you), 5, 6, ok)
+             OP(3, NONE(tries), 7, 8, ok));
     bad(OP(1, SET(lock, me), 1, 2, ok) OP(2, TAKE("true"), 3, 4, ok)); /* compared too early */
     bad(OP(2, TAKE("false"), 3, 4, ok));
     bad(OP(2, TAKE("true"), 3, 4, ok) OP(3, GET(tries, 1), 5, 6, ok)); /* `else` was applied, too */
     good(OPEN(2, TAKE("true"), 3) OP(3, GET(lock, you), 5, 6, ok));
     good(OP(1, SET(lock, me), 1, 2, ok) OPEN(2, TAKE("true"), 3) OP(3, GET(tries, 1), 5, 6, ok));
     bad(OP(1, SET(lock, me), 1, 2, ok) OPEN(2, TAKE("true"), 3) OP(3, GET(lock, you), 5, 6, ok));
-    good(OP(1, SET(a, x) AT(5, 1), 1, 2, ok) OP(1, TXN("true", IF(a, VALUE(x)) "," IF(a, "\"version\":1"), "", ""), 3, 4, ok));
-    bad(OP(1, SET(a, x) AT(5, 1), 1, 2, ok) OP(1, TXN("true", IF(a, VALUE(x)) "," IF(a, "\"version\":2"), "", ""), 3, 4, ok));
+    good(OP(1, SET(a, x) AT(5, 1), 1, 2, ok)
+             OP(1, TXN("true", IF(a, VALUE(x)) "," IF(a, "\"version\":1"), "", ""), 3, 4, ok));
+    bad(OP(1, SET(a, x) AT(5, 1), 1, 2, ok)
+            OP(1, TXN("true", IF(a, VALUE(x)) "," IF(a, "\"version\":2"), "", ""), 3, 4, ok));
 }
 
 TEST(many_concurrent_writes_are_checked_quickly)
@@ -223,12 +232,15 @@ TEST(many_concurrent_writes_are_checked_quickly)
 TEST(each_change_takes_a_revision_of_its_own)
 {
     bad(OP(1, SET(a, x) AT(5, 1), 1, 2, ok) OP(1, SET(a, y) AT(5, 2), 3, 4, ok));
-    bad(OP(1, SET(a, x) AT(5, 1), 1, 2, ok) OPEN(2, SET(a, y), 3) OP(1, SET(a, z) AT(6, 3), 4, 5, ok));
-    good(OP(1, SET(a, x) AT(5, 1), 1, 2, ok) OPEN(2, SET(a, y), 3) OP(1, SET(a, z) AT(7, 3), 4, 5, ok));
+    bad(OP(1, SET(a, x) AT(5, 1), 1, 2, ok) OPEN(2, SET(a, y), 3)
+            OP(1, SET(a, z) AT(6, 3), 4, 5, ok));
+    good(OP(1, SET(a, x) AT(5, 1), 1, 2, ok) OPEN(2, SET(a, y), 3)
+             OP(1, SET(a, z) AT(7, 3), 4, 5, ok));
     /* the only gap is long before the read */
-    good(OP(1, BATCH("{" SET(a, x) AT(5, 1) "},{" SET(b, x) AT(5, 1) "}"), 1, 2, ok) OPEN(2, SET(a, y), 3)
-             OP(1, SET(b, z) AT(7, 2), 4, 5, ok) OP(1, SET(b, w) AT(8, 3), 6, 7, ok) OP(1, GET(a, y), 8, 9, ok)
-                 OP(1, SET(b, v) AT(9, 4), 10, 11, ok));
+    good(OP(1, BATCH("{" SET(a, x) AT(5, 1) "},{" SET(b, x) AT(5, 1) "}"), 1, 2, ok)
+             OPEN(2, SET(a, y), 3) OP(1, SET(b, z) AT(7, 2), 4, 5, ok)
+                 OP(1, SET(b, w) AT(8, 3), 6, 7, ok) OP(1, GET(a, y), 8, 9, ok)
+                     OP(1, SET(b, v) AT(9, 4), 10, 11, ok));
 }
 
 /* Any 15 of 30 open writes explain the version, but the first 15 are read later. */
@@ -237,10 +249,11 @@ TEST(open_writes_that_are_read_late_are_checked_quickly)
     char lines[8 * 1024];
     size_t n = 0;
     for (int i = 0; i < 30; i++)
-        n += (size_t)snprintf(lines + n, sizeof lines - n, OPEN(1, SET(a, v%d), %d), i, i);
+        n += (size_t)snprintf(lines + n, sizeof lines - n, OPEN(1, SET(a, v % d), % d), i, i);
     n += (size_t)snprintf(lines + n, sizeof lines - n, OP(2, SET(a, x) AT(100, 16), 50, 51, ok));
     for (int i = 0; i < 15; i++)
-        n += (size_t)snprintf(lines + n, sizeof lines - n, OP(2, GET(a, v%d), %d, %d, ok), i, 60 + 2 * i, 61 + 2 * i);
+        n += (size_t)snprintf(lines + n, sizeof lines - n, OP(2, GET(a, v % d), % d, % d, ok), i,
+                              60 + 2 * i, 61 + 2 * i);
     good(lines);
 }
 
@@ -263,15 +276,21 @@ TEST(the_report_omits_irrelevant_operations)
 TEST(the_report_blames_a_stale_read_of_an_open_write)
 {
     char report[4096] = "";
-    ck_assert_int_eq(verdict_of(OPEN(1, SET(a, x), 1) OP(2, GET(a, x), 3, 4, ok) OP(2, SET(a, y), 5, 6, ok)
-                                    OP(3, GET(a, x), 7, 8, ok), report, sizeof report), LINEAR_BAD);
-    ck_assert_ptr_nonnull(strstr(report, "fits nowhere:\n         7 ..        8  process 3: get a -> x\n"));
+    ck_assert_int_eq(verdict_of(OPEN(1, SET(a, x), 1) OP(2, GET(a, x), 3, 4, ok)
+                                    OP(2, SET(a, y), 5, 6, ok) OP(3, GET(a, x), 7, 8, ok),
+                                report, sizeof report),
+                     LINEAR_BAD);
+    ck_assert_ptr_nonnull(
+        strstr(report, "fits nowhere:\n         7 ..        8  process 3: get a -> x\n"));
 }
 
 TEST(bad_input_is_reported_with_its_line_number)
 {
     static const char *const lines[] = {
-        "no json", "{}", "{\"op\":\"get\"}", "{\"op\":\"jump\",\"key\":\"a\"}",
+        "no json",
+        "{}",
+        "{\"op\":\"get\"}",
+        "{\"op\":\"jump\",\"key\":\"a\"}",
         "{\"op\":\"set\",\"key\":\"a\",\"call\":1,\"return\":2,\"outcome\":\"ok\"}",
         "{\"op\":\"cas\",\"key\":\"a\",\"value\":\"x\",\"call\":1,\"return\":2,\"outcome\":\"ok\"}",
         "{\"op\":\"get\",\"key\":\"a\",\"call\":3,\"return\":2,\"outcome\":\"ok\"}",
@@ -292,10 +311,9 @@ TEST(bad_input_is_reported_with_its_line_number)
 
 TEST(a_history_round_trips_through_json)
 {
-    const char *lines =
-        OP(1, SET(a, x) AT(5, 1), 1, 2, ok) OPEN(2, CAS(a, y, 5), 3)
-            OP(3, BATCH("{" SET(a, z) "},{" DELETE(b, true) "}"), 3, 9, ok)
-                OP(3, TXN("false", IF(a, VALUE(x)), "{" SET(a, z) "}", "{" ADD(b, -5, 6) "}"), 3, 9, ok);
+    const char *lines = OP(1, SET(a, x) AT(5, 1), 1, 2, ok) OPEN(2, CAS(a, y, 5), 3)
+        OP(3, BATCH("{" SET(a, z) "},{" DELETE(b, true) "}"), 3, 9, ok) OP(
+            3, TXN("false", IF(a, VALUE(x)), "{" SET(a, z) "}", "{" ADD(b, -5, 6) "}"), 3, 9, ok);
     struct linear_history *history = linear_new();
     FILE *in = fmemopen((void *)(uintptr_t)lines, strlen(lines), "r");
     char message[256], once[2048] = "", twice[2048] = "";
@@ -320,7 +338,8 @@ TEST(a_history_round_trips_through_json)
 #define POP(value) "\"op\":\"pop\",\"prefix\":\"q\",\"value\":" #value
 #define CLAIM(value) "\"op\":\"claim\",\"prefix\":\"q\",\"value\":" #value
 #define BELOW(what, name, bound, holds) \
-    "\"op\":\"txn\",\"if\":[{\"op\":\"compare\",\"key\":\"" #name "\",\"" #what "_below\":\"" #bound "\"}],\"succeeded\":" #holds
+    "\"op\":\"txn\",\"if\":[{\"op\":\"compare\",\"key\":\"" #name "\",\"" #what "_below\":" \
+    "\"" #bound "\"}],\"succeeded\":" #holds
 #define ADD_BELOW(bound) "\"op\":\"add\",\"key\":\"n\",\"by\":\"2\",\"number_below\":\"" #bound "\""
 
 TEST(a_queue_returns_each_item_once_and_in_order)
@@ -337,8 +356,10 @@ TEST(a_queue_returns_each_item_once_and_in_order)
 
 TEST(an_item_is_claimed_once_and_stays_in_its_queue)
 {
-    good(TWO OP(2, CLAIM("7"), 5, 6, ok) OP(2, CLAIM("8"), 7, 8, ok) OP(2, CLAIM(null), 9, 10, ok) OP(2, POP("7"), 11, 12, ok));
-    good(TWO OPEN(3, CLAIM(null), 5) OP(2, CLAIM("8"), 7, 8, ok) OP(2, BELOW(count, q, 2, false), 9, 10, ok));
+    good(TWO OP(2, CLAIM("7"), 5, 6, ok) OP(2, CLAIM("8"), 7, 8, ok) OP(2, CLAIM(null), 9, 10, ok)
+             OP(2, POP("7"), 11, 12, ok));
+    good(TWO OPEN(3, CLAIM(null), 5) OP(2, CLAIM("8"), 7, 8, ok)
+             OP(2, BELOW(count, q, 2, false), 9, 10, ok));
     bad(TWO OP(2, CLAIM("8"), 5, 6, ok));
     bad(TWO OP(2, CLAIM("7"), 5, 8, ok) OP(3, CLAIM("7"), 5, 8, ok));
     bad(TWO OP(2, CLAIM("7"), 5, 6, ok) OP(2, CLAIM(null), 7, 8, ok));
@@ -347,7 +368,8 @@ TEST(an_item_is_claimed_once_and_stays_in_its_queue)
 
 TEST(a_counter_is_refused_exactly_at_its_bound)
 {
-    good(OP(1, ADD_BELOW(4), 1, 2, ok) OP(1, ADD_BELOW(4), 3, 4, condition) OP(1, BELOW(number, n, 3, true), 5, 6, ok));
+    good(OP(1, ADD_BELOW(4), 1, 2, ok) OP(1, ADD_BELOW(4), 3, 4, condition)
+             OP(1, BELOW(number, n, 3, true), 5, 6, ok));
     bad(OP(1, ADD_BELOW(4), 1, 2, ok) OP(1, ADD_BELOW(4), 3, 4, ok));
     bad(OP(1, ADD_BELOW(4), 1, 2, condition));
     bad(OP(1, ADD_BELOW(4), 1, 2, ok) OP(1, BELOW(number, n, 2, true), 3, 4, ok));

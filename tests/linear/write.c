@@ -26,13 +26,15 @@ static void put_number(const char *name, uint64_t value, FILE *out)
 
 static void put_step(const struct linear_history *history, const struct step *step, FILE *out)
 {
-    static const char *const kinds[] = { "get", "set", "delete", "add", "compare", "append", "pop", "claim" };
+    static const char *const kinds[] = { "get",     "set",    "delete", "add",
+                                         "compare", "append", "pop",    "claim" };
     fprintf(out, "\"op\":\"%s\",\"key\":", kinds[step->kind]);
     put_text(history->keys.text[step->key], out);
     if (step->kind == LINEAR_ADD)
         fprintf(out, ",\"by\":\"%" PRId64 "\"", step->by);
     if (step->bounded != LINEAR_UNBOUNDED)
-        fprintf(out, ",\"%s_below\":\"%" PRId64 "\"", step->bounded == LINEAR_COUNT ? "count" : "number", step->bound);
+        fprintf(out, ",\"%s_below\":\"%" PRId64 "\"",
+                step->bounded == LINEAR_COUNT ? "count" : "number", step->bound);
     if (step->value.what != ABSENT) {
         fprintf(out, ",\"value\":");
         put_text(history_value(history, step->value), out);
@@ -47,8 +49,8 @@ static void put_step(const struct linear_history *history, const struct step *st
     put_number("version", step->version, out);
 }
 
-static void put_steps(const struct linear_history *history, const struct operation *op, const char *name, uint32_t from,
-                      uint32_t to, FILE *out)
+static void put_steps(const struct linear_history *history, const struct operation *op,
+                      const char *name, uint32_t from, uint32_t to, FILE *out)
 {
     fprintf(out, "\"%s\":[", name);
     for (uint32_t k = from; k < to; k++) {

@@ -1,5 +1,5 @@
 #!/bin/sh
-# format: the product's C files are formatted by clang-format.  With --fix, formats them.
+# format: the C files of the product and the tests are formatted by clang-format.  With --fix, formats them.
 #
 # Releases format differently, so one is required.  Macros keep their manual layout; that option is
 # not in .clang-format, because older releases, as in editors, would reject the file.
@@ -13,7 +13,8 @@ command -v $program >/dev/null || {
 }
 mode=--dry-run
 [ "${1-}" != --fix ] || mode=-i
-find src include examples -name '*.[ch]' ! -name '*.pb-c.[ch]' ! -name console_files.c \
+find src include examples tests \( -name planted -o -name npm \) -prune -o \
+    -name '*.[ch]' ! -name '*.pb-c.[ch]' ! -name console_files.c \
     ! -name openapi_file.c ! -name playground_files.c \
     -exec $program --style="$style" --Werror --ferror-limit=1 $mode {} + || {
     echo "format: run tests/lint/format.sh --fix"

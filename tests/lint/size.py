@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""size: a function has at most 70 lines of code, and a line of the product at most 100 columns.
+"""size: a function has at most 70 lines of code, and a line of the product or the tests at most 100 columns.
 
 Comments and blank lines do not count, so the limit is never a reason to explain less.
 
@@ -45,7 +45,7 @@ def check(top):
     for path in paths:
         lines = sources.lines_of(top, path)
         complaints += check_functions(path, lines)
-        if path.startswith(("src/", "include/")):
+        if path.startswith(("src/", "include/", "tests/")):
             complaints += [f"{path}:{n}: more than {COLUMNS_MAX} columns: run "
                            "tests/lint/format.sh --fix, or wrap it by hand"
                            for n, line in enumerate(lines, 1) if len(line) > COLUMNS_MAX]

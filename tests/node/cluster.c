@@ -52,14 +52,14 @@ struct member {
     void (*listen)(void *, struct slice);
     void *listen_arg;
     uint32_t boots;
-    uint64_t resumes_ms; /* it is paused until then */
+    uint64_t resumes_ms;      /* it is paused until then */
     uint64_t state_map_bytes; /* 0: as in the options */
 };
 
 struct cluster {
     struct cluster_options options;
     uint64_t now_ms, random;
-    uint32_t clock_reads; 
+    uint32_t clock_reads;
     uint64_t wall_off_ms; /* how far all wall clocks are ahead */
     struct member members[CLUSTER_NODES_MAX];
     struct node_peer peers[CLUSTER_NODES_MAX];
@@ -86,7 +86,8 @@ static uint64_t between(struct cluster *cluster, uint64_t low, uint64_t high)
 static uint64_t now_ms(void *arg)
 {
     struct cluster *cluster = ((struct member *)arg)->cluster;
-    if (cluster->options.slow_turns > 0 && ++cluster->clock_reads % cluster->options.slow_turns == 0)
+    if (cluster->options.slow_turns > 0 &&
+        ++cluster->clock_reads % cluster->options.slow_turns == 0)
         cluster->now_ms++;
     return cluster->now_ms;
 }
@@ -167,7 +168,8 @@ static void net_flush(struct network *network)
 static void net_linger(struct network *network, raft_id to, uint32_t ms)
 {
     struct member *member = (struct member *)network;
-    struct outgoing *out = &member->out[index_of(member->cluster, to) % CLUSTER_NODES_MAX][LANE_BULK];
+    struct outgoing *out =
+        &member->out[index_of(member->cluster, to) % CLUSTER_NODES_MAX][LANE_BULK];
     out->linger_ms = ms;
     if (ms == 0 && out->until_ms != 0) {
         out->until_ms = member->cluster->now_ms; /* leaves with this turn */
@@ -175,7 +177,8 @@ static void net_linger(struct network *network, raft_id to, uint32_t ms)
     }
 }
 
-static const struct network_ops net_ops = { net_send, net_flush, net_linger, net_set_peer, net_forget_peer, NULL };
+static const struct network_ops net_ops = { net_send,     net_flush,       net_linger,
+                                            net_set_peer, net_forget_peer, NULL };
 
 static void enqueue(struct cluster *cluster, struct packet *packet)
 {
@@ -233,8 +236,8 @@ static void post(struct member *member, uint32_t to, enum lane lane)
 
 static void notify_sender(struct member *from, struct member *to, const struct packet *packet)
 {
-    struct slice rest = slice_of(packet->body->data + ENVELOPE_SIZE,
-                                 packet->body->size - ENVELOPE_SIZE);
+    struct slice rest =
+        slice_of(packet->body->data + ENVELOPE_SIZE, packet->body->size - ENVELOPE_SIZE);
     static struct frame_scratch scratch;
     struct frame frame;
     const unsigned char *at = rest.data;
@@ -261,8 +264,8 @@ static void deliver(struct cluster *cluster, struct packet *packet)
     enum err err = envelope_decode(blob_slice(packet->body), &envelope, &reason);
     ASSERT(err == OK);
     envelope.raft_addr = from->identity.raft_addr;
-    struct slice frames = slice_of(packet->body->data + ENVELOPE_SIZE,
-                                   packet->body->size - ENVELOPE_SIZE);
+    struct slice frames =
+        slice_of(packet->body->data + ENVELOPE_SIZE, packet->body->size - ENVELOPE_SIZE);
     char why[REFUSAL_MAX] = "";
     if (to->listen != NULL)
         to->listen(to->listen_arg, frames);
@@ -273,7 +276,8 @@ static void deliver(struct cluster *cluster, struct packet *packet)
     }
 }
 
-enum verdict cluster_inject_frame(struct cluster *cluster, uint32_t from, uint32_t to, struct blob *frame)
+enum verdict cluster_inject_frame(struct cluster *cluster, uint32_t from, uint32_t to,
+                                  struct blob *frame)
 {
     const struct identity *identity = &cluster->members[from].identity;
     struct member *receiver = &cluster->members[to];
@@ -285,13 +289,14 @@ enum verdict cluster_inject_frame(struct cluster *cluster, uint32_t from, uint32
                                  .cluster_version = cluster_version_supported() };
     memcpy(envelope.incarnation, identity->incarnation, INCARNATION_SIZE);
     char why[REFUSAL_MAX] = "";
-    enum verdict verdict = receiver->events.on_body(receiver->events.arg, &envelope, frame,
-                                                    blob_slice(frame), why);
+    enum verdict verdict =
+        receiver->events.on_body(receiver->events.arg, &envelope, frame, blob_slice(frame), why);
     blob_unref(frame);
     return verdict;
 }
 
-void cluster_listen(struct cluster *cluster, uint32_t to, void (*fn)(void *, struct slice), void *arg)
+void cluster_listen(struct cluster *cluster, uint32_t to, void (*fn)(void *, struct slice),
+                    void *arg)
 {
     cluster->members[to].listen = fn;
     cluster->members[to].listen_arg = arg;
@@ -302,7 +307,8 @@ void cluster_listen(struct cluster *cluster, uint32_t to, void (*fn)(void *, str
 static void start(struct cluster *cluster, uint32_t i)
 {
     struct member *member = &cluster->members[i];
-    struct storage_options storage = { .wake = storage_wake, .wake_arg = member,
+    struct storage_options storage = { .wake = storage_wake,
+                                       .wake_arg = member,
                                        .log_map_bytes = cluster->options.log_map_bytes,
                                        .state_map_bytes = member->state_map_bytes > 0
                                                               ? member->state_map_bytes
@@ -314,39 +320,43 @@ static void start(struct cluster *cluster, uint32_t i)
     memory_disk_identity(member->disk, &member->identity);
     if (member->moved_to[0] != '\0')
         memcpy(member->identity.raft_addr, member->moved_to, sizeof member->moved_to);
-    struct node_config config = { .identity = member->identity,
-                                  .n_members = member->joined ? member->n_initial : cluster->n_first,
-                                  .bootstraps = !member->joined,
-                                  .election_min_ms = 150,
-                                  .election_max_ms = 300,
-                                  .heartbeat_ms = 50,
-                                  .batch_entries = 100,
-                                  .linger_ms = cluster->options.linger_ms,
-                                  .flush_ms = 1000,
-                                  .log_keep = cluster->options.log_keep > 0
-                                                  ? cluster->options.log_keep : UINT64_MAX,
-                                  .log_keep_bytes = UINT64_MAX,
-                                  .snapshot_chunk = cluster->options.snapshot_chunk,
-                                  .snapshot_rate = cluster->options.snapshot_rate,
-                                  .cache_bytes = cluster->options.cache_bytes > 0
-                                                     ? cluster->options.cache_bytes : 8 << 20,
-                                  .history_bytes = cluster->options.history_bytes > 0
-                                                       ? cluster->options.history_bytes : 256 << 20,
-                                  .history_age_ms = cluster->options.history_age_ms,
-                                  .seed = draw(cluster),
-                                  .pre_vote = true,
-                                  .check_quorum = true };
+    struct node_config config = {
+        .identity = member->identity,
+        .n_members = member->joined ? member->n_initial : cluster->n_first,
+        .bootstraps = !member->joined,
+        .election_min_ms = 150,
+        .election_max_ms = 300,
+        .heartbeat_ms = 50,
+        .batch_entries = 100,
+        .linger_ms = cluster->options.linger_ms,
+        .flush_ms = 1000,
+        .log_keep = cluster->options.log_keep > 0 ? cluster->options.log_keep : UINT64_MAX,
+        .log_keep_bytes = UINT64_MAX,
+        .snapshot_chunk = cluster->options.snapshot_chunk,
+        .snapshot_rate = cluster->options.snapshot_rate,
+        .cache_bytes = cluster->options.cache_bytes > 0 ? cluster->options.cache_bytes : 8 << 20,
+        .history_bytes =
+            cluster->options.history_bytes > 0 ? cluster->options.history_bytes : 256 << 20,
+        .history_age_ms = cluster->options.history_age_ms,
+        .seed = draw(cluster),
+        .pre_vote = true,
+        .check_quorum = true
+    };
     snprintf(config.http_addr, sizeof config.http_addr, "http.test:%u", 8000 + i);
     memcpy(config.members, member->joined ? member->initial : cluster->peers,
            config.n_members * sizeof config.members[0]);
     memcpy(config.secret, config.identity.incarnation, sizeof config.secret);
-    struct node_host host = { .now_ms = now_ms, .now_us = now_us, .wall_ms = wall_ms, .wake = wake,
-                              .refused = on_refused, .removed = on_removed, .arg = member };
+    struct node_host host = { .now_ms = now_ms,
+                              .now_us = now_us,
+                              .wall_ms = wall_ms,
+                              .wake = wake,
+                              .refused = on_refused,
+                              .removed = on_removed,
+                              .arg = member };
     char message[STORAGE_MESSAGE_MAX];
     member->refused[0] = '\0';
     enum err err = node_new(&config, &host, member->log, member->state, member->snapshots,
-                            &member->network,
-                            &member->node, message);
+                            &member->network, &member->node, message);
     if (err == ERR_FOREIGN) {
         on_refused(member, message);
         memory_disk_crash(member->disk, 0, 0);
@@ -361,7 +371,8 @@ static void start(struct cluster *cluster, uint32_t i)
 static void new_disk(struct cluster *cluster, uint32_t i)
 {
     struct member *member = &cluster->members[i];
-    struct identity identity = { .id = cluster->peers[i].id, .witness = cluster->options.witnesses >> i & 1 };
+    struct identity identity = { .id = cluster->peers[i].id,
+                                 .witness = cluster->options.witnesses >> i & 1 };
     raft_id ids[CLUSTER_NODES_MAX];
     for (uint32_t j = 0; j < cluster->n_first; j++)
         ids[j] = cluster->peers[j].id;
@@ -404,16 +415,19 @@ uint32_t cluster_add_joiner(struct cluster *cluster, uint32_t via)
     struct member *member = &cluster->members[i];
     struct configuration first;
     cluster->peers[i].id = draw(cluster) | 1;
-    snprintf(cluster->peers[i].raft_addr, sizeof cluster->peers[i].raft_addr, "raft.test:%u", 9000 + i);
+    snprintf(cluster->peers[i].raft_addr, sizeof cluster->peers[i].raft_addr, "raft.test:%u",
+             9000 + i);
     member->cluster = cluster;
     member->self = i;
     member->joined = true;
-    bool known = statemachine_first_configuration(node_statemachine(cluster->members[via].node), &first);
+    bool known =
+        statemachine_first_configuration(node_statemachine(cluster->members[via].node), &first);
     ASSERT(known);
     member->n_initial = first.members.n;
     for (uint32_t k = 0; k < member->n_initial; k++) {
         member->initial[k] = (struct node_peer){ .id = first.members.at[k].id };
-        memcpy(member->initial[k].raft_addr, first.raft_addr[k], sizeof member->initial[k].raft_addr);
+        memcpy(member->initial[k].raft_addr, first.raft_addr[k],
+               sizeof member->initial[k].raft_addr);
     }
     new_disk(cluster, i);
     start(cluster, i);
@@ -543,8 +557,8 @@ static void turn(struct member *member)
     for (int queue = 0; queue < DISK_QUEUES; queue++)
         if (!member->held && member->disk_at_ms[queue] == 0 && unwritten(member->disk, queue) > 0)
             member->disk_at_ms[queue] =
-                cluster->now_ms + between(cluster, cluster->options.disk_min_ms,
-                                          cluster->options.disk_max_ms);
+                cluster->now_ms +
+                between(cluster, cluster->options.disk_min_ms, cluster->options.disk_max_ms);
 }
 
 static void turn_all(struct cluster *cluster)
@@ -568,7 +582,8 @@ static uint64_t next_event(struct cluster *cluster)
             if (member->disk_at_ms[queue] != 0 && member->disk_at_ms[queue] < next)
                 next = member->disk_at_ms[queue];
         for (uint32_t to = 0; to < CLUSTER_NODES_MAX; to++)
-            if (member->out[to][LANE_BULK].until_ms != 0 && member->out[to][LANE_BULK].until_ms < next)
+            if (member->out[to][LANE_BULK].until_ms != 0 &&
+                member->out[to][LANE_BULK].until_ms < next)
                 next = member->out[to][LANE_BULK].until_ms;
     }
     return next;
@@ -630,8 +645,8 @@ void cluster_run(struct cluster *cluster, uint64_t ms)
         ;
 }
 
-bool cluster_run_until(struct cluster *cluster, bool (*condition)(struct cluster *, void *), void *arg,
-                       uint64_t ms)
+bool cluster_run_until(struct cluster *cluster, bool (*condition)(struct cluster *, void *),
+                       void *arg, uint64_t ms)
 {
     uint64_t until = cluster->now_ms + ms;
     while (!condition(cluster, arg))

@@ -12,21 +12,21 @@ struct cluster;
 
 struct cluster_options {
     uint32_t n;
-    uint32_t witnesses;                  /* a set of nodes, also of those that join later */
+    uint32_t witnesses; /* a set of nodes, also of those that join later */
     uint64_t seed;
     uint32_t delay_min_ms, delay_max_ms; /* of a body on the network */
     uint32_t loss_percent, duplicate_percent;
-    uint32_t disk_min_ms, disk_max_ms;   /* of one write */
-    uint32_t slow_turns;                 /* a millisecond passes per this many clock reads; 0: none */
-    uint32_t linger_ms;                  /* the nodes' */
-    uint64_t log_keep;                   /* entries; 0: all */
-    uint32_t snapshot_chunk;              /* bytes; 0: the node's default */
-    uint64_t snapshot_rate;              /* bytes a second; 0: unlimited */
-    uint64_t history_bytes;              /* 0: plenty */
-    uint64_t history_age_ms;             /* 0: any age */
-    uint64_t cache_bytes;                /* 0: 8 MiB */
-    uint64_t log_map_bytes;              /* 0: the default */
-    uint64_t state_map_bytes;            /* 0: plenty */
+    uint32_t disk_min_ms, disk_max_ms; /* of one write */
+    uint32_t slow_turns;               /* a millisecond passes per this many clock reads; 0: none */
+    uint32_t linger_ms;                /* the nodes' */
+    uint64_t log_keep;                 /* entries; 0: all */
+    uint32_t snapshot_chunk;           /* bytes; 0: the node's default */
+    uint64_t snapshot_rate;            /* bytes a second; 0: unlimited */
+    uint64_t history_bytes;            /* 0: plenty */
+    uint64_t history_age_ms;           /* 0: any age */
+    uint64_t cache_bytes;              /* 0: 8 MiB */
+    uint64_t log_map_bytes;            /* 0: the default */
+    uint64_t state_map_bytes;          /* 0: plenty */
 };
 
 struct cluster *cluster_new(const struct cluster_options *options);
@@ -38,8 +38,8 @@ bool cluster_step(struct cluster *cluster, uint64_t until_ms);
 void cluster_run(struct cluster *cluster, uint64_t ms);
 void cluster_set_clocks(struct cluster *cluster, uint64_t ahead_ms); /* wall clocks alone */
 /* Runs until `condition` holds; false if it does not within `ms`. */
-bool cluster_run_until(struct cluster *cluster, bool (*condition)(struct cluster *, void *), void *arg,
-                       uint64_t ms);
+bool cluster_run_until(struct cluster *cluster, bool (*condition)(struct cluster *, void *),
+                       void *arg, uint64_t ms);
 
 struct node *cluster_node(struct cluster *cluster, uint32_t i); /* NULL while it is down */
 /* The one that leads in the highest term, or -1. */
@@ -49,7 +49,8 @@ int cluster_await_leader(struct cluster *cluster); /* -1 if none within 10 s */
 /* Power failure: what was not yet on the disk is lost, but for the first `kept` writes. */
 void cluster_crash(struct cluster *cluster, uint32_t i, size_t kept);
 void cluster_restart(struct cluster *cluster, uint32_t i);
-void cluster_set_state_map(struct cluster *cluster, uint32_t i, uint64_t bytes); /* from its next start */
+void cluster_set_state_map(struct cluster *cluster, uint32_t i,
+                           uint64_t bytes);             /* from its next start */
 void cluster_wipe(struct cluster *cluster, uint32_t i); /* a down node gets an empty disk */
 struct memory_disk *cluster_disk(struct cluster *cluster, uint32_t i);
 /* A node with an empty disk and a new id, as after a successful join request: it has the initial
@@ -66,7 +67,8 @@ const char *cluster_refused(struct cluster *cluster, uint32_t i); /* why, or NUL
 /* Cuts or heals one direction. */
 void cluster_link(struct cluster *cluster, uint32_t from, uint32_t to, bool up);
 void cluster_isolate(struct cluster *cluster, uint32_t i, bool isolated);
-/* How long what `from` has for `to` on the bulk lane may wait for more; how often something left on it. */
+/* How long what `from` has for `to` on the bulk lane may wait for more; how often something left on
+ * it. */
 uint32_t cluster_linger(struct cluster *cluster, uint32_t from, uint32_t to);
 uint64_t cluster_bulk_sends(struct cluster *cluster, uint32_t from, uint32_t to);
 void cluster_set_loss(struct cluster *cluster, uint32_t percent);
@@ -76,11 +78,13 @@ void cluster_pause(struct cluster *cluster, uint32_t i, uint64_t ms);
 struct log_store *cluster_log(struct cluster *cluster, uint32_t i);
 struct state_store *cluster_state(struct cluster *cluster, uint32_t i);
 
-/* A frame in the name of `from`, which need not be up (takes the reference).  It arrives at once; the
- * verdict is the receiver's. */
-enum verdict cluster_inject_frame(struct cluster *cluster, uint32_t from, uint32_t to, struct blob *frame);
+/* A frame in the name of `from`, which need not be up (takes the reference).  It arrives at once;
+ * the verdict is the receiver's. */
+enum verdict cluster_inject_frame(struct cluster *cluster, uint32_t from, uint32_t to,
+                                  struct blob *frame);
 /* Is called with the frames of all that arrives at this node. */
-void cluster_listen(struct cluster *cluster, uint32_t to, void (*fn)(void *, struct slice), void *arg);
+void cluster_listen(struct cluster *cluster, uint32_t to, void (*fn)(void *, struct slice),
+                    void *arg);
 
 /* A client's request; the caller keeps it until done. */
 struct client_op {

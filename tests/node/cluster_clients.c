@@ -12,8 +12,11 @@ static void prepare(struct cluster *cluster, uint32_t node, struct client_op *op
     memset(op, 0, sizeof *op);
     op->cluster = cluster;
     op->node = node;
-    op->op = (struct op){ .type = type, .deadline_ms = cluster_now(cluster) + timeout_ms, .done = done,
-                          .user = op, .read.max_stale_ms = UINT64_MAX };
+    op->op = (struct op){ .type = type,
+                          .deadline_ms = cluster_now(cluster) + timeout_ms,
+                          .done = done,
+                          .user = op,
+                          .read.max_stale_ms = UINT64_MAX };
 }
 
 static void submit(struct client_op *op)
@@ -62,8 +65,11 @@ void client_put_if(struct cluster *cluster, uint32_t node, struct client_op *op,
                    const char *value, uint64_t revision, uint64_t timeout_ms)
 {
     put(cluster, node, op,
-        (struct kv_op){ .type = KV_SET, .condition = CONDITION_REVISION, .revision = revision,
-                        .key = slice_text(key), .value = slice_text(value) },
+        (struct kv_op){ .type = KV_SET,
+                        .condition = CONDITION_REVISION,
+                        .revision = revision,
+                        .key = slice_text(key),
+                        .value = slice_text(value) },
         timeout_ms);
 }
 
@@ -154,7 +160,8 @@ void client_change(struct cluster *cluster, uint32_t node, struct client_op *op,
 void client_transfer(struct cluster *cluster, uint32_t node, struct client_op *op, raft_id to,
                      uint64_t timeout_ms)
 {
-    client_change(cluster, node, op, &(struct member_change){ .type = MEMBER_LEAD, .id = to }, timeout_ms);
+    client_change(cluster, node, op, &(struct member_change){ .type = MEMBER_LEAD, .id = to },
+                  timeout_ms);
 }
 
 static bool is_done(struct cluster *cluster, void *arg)

@@ -116,8 +116,10 @@ static struct tls *open_tls(const char *key_file)
 
 static struct transport *join(struct program *p, const struct identity *own, const char *key_file)
 {
-    struct transport_config config = { .cluster = own->cluster, .self = own->id,
-                                       .connect_timeout_ms = 1000, .response_timeout_ms = 5000,
+    struct transport_config config = { .cluster = own->cluster,
+                                       .self = own->id,
+                                       .connect_timeout_ms = 1000,
+                                       .response_timeout_ms = 5000,
                                        .tls = open_tls(key_file) };
     struct transport *transport;
     char message[STORAGE_MESSAGE_MAX + REFUSAL_MAX];
@@ -182,8 +184,11 @@ int main(int argc, char **argv)
     struct transport *transport = join(&p, &own, key_file);
     add_peers(&p, &own, strtoull(argv[3], NULL, 10));
     p.hostile.lies = lies;
-    struct network_events events = { .on_body = on_body, .on_unreachable = on_unreachable,
-                                     .on_refused = on_refused, .get_standing = has_no_standing, .arg = &p };
+    struct network_events events = { .on_body = on_body,
+                                     .on_unreachable = on_unreachable,
+                                     .on_refused = on_refused,
+                                     .get_standing = has_no_standing,
+                                     .arg = &p };
     transport_start(transport, &events);
     struct event *tick = add_timer(&p, on_tick, EV_PERSIST, TICK_US);
     struct event *end = add_timer(&p, on_end, 0, strtol(argv[2], NULL, 10) * 1000000);

@@ -153,7 +153,8 @@ static struct blob *a_configuration(struct hostile *h)
             m->old_voter = c.members.joint && i < VOTERS_MAX && one_in(h, 2);
             m->leaving = c.members.joint && !m->voter && one_in(h, 2);
             m->witness = one_in(h, 8);
-            m->incarnation = known && !one_in(h, 20) ? h->incarnations[i] : 1 + hostile_random(h, 1000);
+            m->incarnation =
+                known && !one_in(h, 20) ? h->incarnations[i] : 1 + hostile_random(h, 1000);
             c.stays[i] = !m->voter && !m->leaving && one_in(h, 4);
             c.replaces[i] = !m->voter && !m->leaving && one_in(h, 4) ? 7 : 0;
             snprintf(c.raft_addr[i], sizeof c.raft_addr[i], "127.0.0.1:%u", i);
@@ -186,9 +187,11 @@ static struct blob *a_batch(struct hostile *h)
 static struct blob *a_txn(struct hostile *h)
 {
     static const char *const keys[] = { "a", "b", "app/", "app/x" };
-    struct kv_op ops[] = { { .type = KV_GUARD, .aspect = ASPECT_VERSION, .relation = RELATION_LT, .number = 3 },
-                           { .type = KV_ADD, .number = about(h, h->last) },
-                           { .type = KV_GET, .scope = SCOPE_PREFIX, .number = 10 } };
+    struct kv_op ops[] = {
+        { .type = KV_GUARD, .aspect = ASPECT_VERSION, .relation = RELATION_LT, .number = 3 },
+        { .type = KV_ADD, .number = about(h, h->last) },
+        { .type = KV_GET, .scope = SCOPE_PREFIX, .number = 10 }
+    };
     for (int i = 0; i < 3; i++)
         ops[i].key = slice_text(keys[hostile_random(h, 4)]);
     return command_encode_txn(ops, 1, 1, 1);
@@ -216,13 +219,17 @@ static struct blob *a_command(struct hostile *h)
         uint64_t charge_limit = about(h, 100000);
         return command_encode_limits(charge_limit, about(h, 1000));
     }
-    return dice == 0 ? noise(h, 200) : dice == 1 ? an_announcement(h) : dice == 2 ? a_txn(h) : a_batch(h);
+    return dice == 0   ? noise(h, 200)
+           : dice == 1 ? an_announcement(h)
+           : dice == 2 ? a_txn(h)
+                       : a_batch(h);
 }
 
 static struct blob *a_record(struct hostile *h, raft_index index, raft_term term, uint64_t flavour)
 {
-    struct record record = { .index = index, .term = term, .kind = RAFT_NOOP,
-                             .time_ms = about(h, 1700000000000) };
+    struct record record = {
+        .index = index, .term = term, .kind = RAFT_NOOP, .time_ms = about(h, 1700000000000)
+    };
     struct blob *payload = NULL;
     if (flavour == 1 || one_in(h, 6)) {
         record.kind = RAFT_MEMBERS;
@@ -277,7 +284,8 @@ static void fill_leader_message(struct hostile *h, struct raft_msg *msg)
     if (msg->type == RAFT_HEARTBEAT) {
         msg->heartbeat.commit = h->lies ? about(h, h->commit) : 0;
         if (msg->heartbeat.commit > 0)
-            msg->heartbeat.commit_term = one_in(h, 2) ? h->last_term : hostile_random(h, msg->term + 1);
+            msg->heartbeat.commit_term =
+                one_in(h, 2) ? h->last_term : hostile_random(h, msg->term + 1);
         if (msg->heartbeat.commit_term > msg->term)
             msg->heartbeat.commit_term = 0;
         msg->heartbeat.round = about(h, 100);
@@ -324,13 +332,14 @@ static struct blob *a_raft_message(struct hostile *h, raft_id to)
     struct frame frame = { .type = FRAME_RAFT };
     struct raft_msg *msg = &frame.raft.msg;
     *msg = (struct raft_msg){ .type = (enum raft_msg_type)hostile_random(h, RAFT_MSG_TYPES),
-                              .from = one_in(h, 30) ? an_id(h) : h->self, .to = to };
+                              .from = one_in(h, 30) ? an_id(h) : h->self,
+                              .to = to };
     msg->term = a_term(h);
     if (h->lies && (h->claimed_term == 0 || one_in(h, 50)))
         h->claimed_term = h->term + 1;
     if (h->claimed_term > 0 && !one_in(h, 4)) {
-        static const enum raft_msg_type words[] = { RAFT_APPEND, RAFT_APPEND, RAFT_APPEND, RAFT_APPEND,
-                                                    RAFT_HEARTBEAT, RAFT_SNAPSHOT };
+        static const enum raft_msg_type words[] = { RAFT_APPEND, RAFT_APPEND,    RAFT_APPEND,
+                                                    RAFT_APPEND, RAFT_HEARTBEAT, RAFT_SNAPSHOT };
         msg->type = words[hostile_random(h, 6)];
         msg->term = h->claimed_term;
     }
@@ -345,7 +354,9 @@ static struct blob *a_raft_message(struct hostile *h, raft_id to)
 
 static struct blob *a_forward(struct hostile *h, struct frame *frame)
 {
-    struct blob *command = h->lies ? a_command(h) : one_in(h, 2) ? noise(h, 200) : an_announcement(h);
+    struct blob *command = h->lies        ? a_command(h)
+                           : one_in(h, 2) ? noise(h, 200)
+                                          : an_announcement(h);
     frame->forward.timeout_ms = (uint32_t)about(h, 1000);
     frame->forward.term = a_term(h);
     frame->forward.command = blob_slice(command);
@@ -357,8 +368,11 @@ static struct blob *a_forward(struct hostile *h, struct frame *frame)
 static struct blob *a_forward_reply(struct hostile *h, struct frame *frame)
 {
     struct kv_result results[4];
-    struct command_result result = { .err = OK, .revision = about(h, 10), .index = about(h, h->last),
-                                     .term = a_term(h), .n = (uint32_t)hostile_random(h, 5),
+    struct command_result result = { .err = OK,
+                                     .revision = about(h, 10),
+                                     .index = about(h, h->last),
+                                     .term = a_term(h),
+                                     .n = (uint32_t)hostile_random(h, 5),
                                      .results = results };
     for (uint32_t i = 0; i < result.n; i++)
         results[i] = (struct kv_result){ .type = (enum kv_op_type)(1 + hostile_random(h, 4)) };
@@ -415,8 +429,10 @@ static struct blob *an_opened_snapshot(struct hostile *h, struct frame *frame)
     if (h->file == 0) {
         frame->snapshot_open_reply.wait_ms = (uint32_t)about(h, 1000);
     } else {
-        *info = (struct snapshot_info){ about(h, h->last + 10), a_term(h), about(h, 10), about(h, 3),
-                                        about(h, 7), about(h, 100), about(h, 5), 4096 };
+        *info = (struct snapshot_info){
+            about(h, h->last + 10), a_term(h),   about(h, 10), about(h, 3), about(h, 7),
+            about(h, 100),          about(h, 5), 4096
+        };
         info->index += info->index == 0;
         info->size += info->size == 0;
         if (one_in(h, 2))
@@ -433,7 +449,8 @@ static struct blob *a_part(struct hostile *h, struct frame *frame)
     frame->snapshot_chunk.file = h->file + (h->file == 0);
     if (!one_in(h, 5)) {
         frame->snapshot_chunk.offset = one_in(h, 2) ? 0 : about(h, 100) >> 2;
-        frame->snapshot_chunk.total = frame->snapshot_chunk.offset + bytes->size + hostile_random(h, 3);
+        frame->snapshot_chunk.total =
+            frame->snapshot_chunk.offset + bytes->size + hostile_random(h, 3);
         frame->snapshot_chunk.bytes = blob_slice(bytes);
     }
     struct blob *blob = frame_encode(frame);
@@ -479,8 +496,9 @@ static void fill_small(struct hostile *h, struct frame *frame)
         frame->info_reply.n = (uint32_t)hostile_random(h, MEMBERS_MAX + 1);
         for (uint32_t i = 0; i < frame->info_reply.n; i++)
             frame->info_reply.members[i] =
-                (struct info_member){ an_id(h), about(h, h->last), about(h, 100), one_in(h, 2),
-                                      HEALTH_OK, i % 2 == 0, i % 3 == 0, UINT16_MAX, (uint16_t)i };
+                (struct info_member){ an_id(h),     about(h, h->last), about(h, 100),
+                                      one_in(h, 2), HEALTH_OK,         i % 2 == 0,
+                                      i % 3 == 0,   UINT16_MAX,        (uint16_t)i };
     } else if (frame->type == FRAME_DIGEST) {
         frame->digest.term = h->lies ? a_term(h) : 1;
         frame->digest.index = 1 + (about(h, h->last) >> 1);

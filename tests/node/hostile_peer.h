@@ -11,8 +11,8 @@ enum { HOSTILE_OBSERVED = 64, HOSTILE_IDS = 8 };
 
 struct hostile {
     uint64_t random;
-    raft_id self, ids[HOSTILE_IDS]; /* the members, itself first */
-    raft_incarnation incarnations[HOSTILE_IDS];   /* their data directories, if known */
+    raft_id self, ids[HOSTILE_IDS];             /* the members, itself first */
+    raft_incarnation incarnations[HOSTILE_IDS]; /* their data directories, if known */
     uint32_t n_ids;
     /* It also claims what Raft has to trust: that it leads, with entries and commits of its own;
      * that it holds what it was sent; that others have its vote.  This may destroy data; all else
@@ -23,9 +23,9 @@ struct hostile {
 
     /* as heard */
     raft_term term;
-    raft_index commit, last;   /* the cluster's */
+    raft_index commit, last; /* the cluster's */
     raft_term last_term;
-    struct {                   /* of each member's log: where an append would match */
+    struct { /* of each member's log: where an append would match */
         raft_index last;
         raft_term term;
     } log[HOSTILE_IDS];

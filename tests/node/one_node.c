@@ -94,7 +94,8 @@ struct one_node *one_node_new(void)
 
 struct one_node *one_node_new_with_state(struct state_store *state)
 {
-    static const struct network_ops ops = { send_nothing, flush_nothing, linger_nothing, set_no_peer, forget_no_peer, NULL };
+    static const struct network_ops ops = { send_nothing, flush_nothing,  linger_nothing,
+                                            set_no_peer,  forget_no_peer, NULL };
     struct one_node *one = memory_new(sizeof *one);
     struct node_host host = { .now_ms = now_ms,
                               .now_us = now_us,
@@ -163,7 +164,7 @@ static void turn(void *arg)
 
 struct rest_backend one_node_backend(struct one_node *one)
 {
-    return (struct rest_backend) { one->node, turn, one };
+    return (struct rest_backend){ one->node, turn, one };
 }
 
 struct node *one_node_node(struct one_node *one)

@@ -17,7 +17,8 @@ struct node *one_node_node(struct one_node *one);
  * iteration since the last call. */
 bool one_node_take_wake(struct one_node *one);
 void one_node_skip_time(struct one_node *one, uint64_t ms); /* moves all of the node's clocks */
-/* From now on only one_node_skip_time moves the monotonic clock, so a busy machine changes nothing. */
+/* From now on only one_node_skip_time moves the monotonic clock, so a busy machine changes nothing.
+ */
 void one_node_stop_clock(struct one_node *one);
 /* While held, nothing written becomes durable. */
 void one_node_hold_disk(struct one_node *one, bool held);

@@ -6,8 +6,8 @@
 #include "src/node/peers.h"
 #include "tests/node/cluster.h"
 #include "tests/node/hostile_peer.h"
-#include "tests/storage/memory_faults.h"
 #include "tests/statemachine/unknown_entries.h"
+#include "tests/storage/memory_faults.h"
 #include "tests/support/test.h"
 
 #include <holdfast/log.h>
@@ -22,9 +22,14 @@ static uint32_t leader, evil, witnesses;
 
 static void set_up(uint64_t seed)
 {
-    struct cluster_options options = { .n = N, .seed = seed, .delay_min_ms = 1, .delay_max_ms = 2,
-                                       .disk_min_ms = 1, .disk_max_ms = 3,
-                                       .witnesses = witnesses, .log_keep = seed % 2 == 0 ? 5 : 0 };
+    struct cluster_options options = { .n = N,
+                                       .seed = seed,
+                                       .delay_min_ms = 1,
+                                       .delay_max_ms = 2,
+                                       .disk_min_ms = 1,
+                                       .disk_max_ms = 3,
+                                       .witnesses = witnesses,
+                                       .log_keep = seed % 2 == 0 ? 5 : 0 };
     cluster = cluster_new(&options);
     int found = cluster_await_leader(cluster);
     ck_assert_int_ge(found, 0);
@@ -42,8 +47,9 @@ static enum err put(uint32_t node, uint64_t timeout_ms)
 
 static struct raft_msg leaders(enum raft_msg_type type, raft_term term, uint32_t to)
 {
-    return (struct raft_msg){ .type = type, .from = cluster_id(cluster, evil),
-                              .to = cluster_id(cluster, to), .term = term };
+    return (struct raft_msg){
+        .type = type, .from = cluster_id(cluster, evil), .to = cluster_id(cluster, to), .term = term
+    };
 }
 
 static struct node_status status_of(uint32_t node)
@@ -154,7 +160,8 @@ static struct blob *configuration_of(uint32_t first_id)
 {
     struct configuration c = { .members = { .n = MEMBERS_MAX, .version = CLUSTER_VERSION_FIRST } };
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
-        c.members.at[i] = (struct raft_member){ .id = first_id + i, .voter = i < VOTERS_MAX, .incarnation = 1 };
+        c.members.at[i] =
+            (struct raft_member){ .id = first_id + i, .voter = i < VOTERS_MAX, .incarnation = 1 };
         snprintf(c.raft_addr[i], sizeof c.raft_addr[i], "nowhere.test:%u", i);
     }
     return configuration_encode(&c);
@@ -174,13 +181,16 @@ static void append_unknown_members(uint32_t to, raft_term term, uint32_t n)
     frame.raft.record_bytes = bytes;
     for (uint32_t i = 0; i < n; i++) {
         struct blob *payload = configuration_of(1000 * (i + 1));
-        struct record record = { .index = status.last + 1 + i, .term = term,
-                                 .kind = RAFT_MEMBERS, .payload = blob_slice(payload) };
+        struct record record = { .index = status.last + 1 + i,
+                                 .term = term,
+                                 .kind = RAFT_MEMBERS,
+                                 .payload = blob_slice(payload) };
         records[i] = record_encode(&record);
         bytes[i] = blob_slice(records[i]);
         blob_unref(payload);
     }
-    ck_assert_int_eq(cluster_inject_frame(cluster, evil, to, frame_encode(&frame)), VERDICT_ACCEPTED);
+    ck_assert_int_eq(cluster_inject_frame(cluster, evil, to, frame_encode(&frame)),
+                     VERDICT_ACCEPTED);
     for (uint32_t i = 0; i < n; i++)
         blob_unref(records[i]);
 }
@@ -231,7 +241,8 @@ TEST(a_leader_does_not_propose_a_forwarded_command_that_it_does_not_know)
 static struct blob *next_unknown_record(int i, uint32_t node)
 {
     struct blob *payload;
-    const struct record record = unknown_entry(i, status_of(node).last + 1, term_of(node), &payload);
+    const struct record record =
+        unknown_entry(i, status_of(node).last + 1, term_of(node), &payload);
     struct blob *bytes = record_encode(&record);
     blob_unref(payload);
     return bytes;
@@ -249,7 +260,8 @@ static void append_unknown_entry(int i, uint32_t from, uint32_t to)
     frame.raft.msg.append.commit = status_of(to).last + 1;
     frame.raft.msg.append.n = 1;
     frame.raft.record_bytes = &bytes;
-    ck_assert_int_eq(cluster_inject_frame(cluster, from, to, frame_encode(&frame)), VERDICT_ACCEPTED);
+    ck_assert_int_eq(cluster_inject_frame(cluster, from, to, frame_encode(&frame)),
+                     VERDICT_ACCEPTED);
     blob_unref(record);
 }
 
@@ -369,7 +381,8 @@ static void flood(uint64_t seed, bool lies)
             isolate_with_hostile(besieged, hostile_random(&h, 3) != 0);
         uint32_t victim = (evil + 1 + (uint32_t)hostile_random(&h, N - 1)) % N;
         for (uint64_t n = hostile_random(&h, 4); n > 0; n--)
-            cluster_inject_frame(cluster, evil, victim, hostile_frame(&h, cluster_id(cluster, victim)));
+            cluster_inject_frame(cluster, evil, victim,
+                                 hostile_frame(&h, cluster_id(cluster, victim)));
         client_put(cluster, victim, &ops[turn], "key", "value", 500);
         cluster_run(cluster, hostile_random(&h, 10) == 0 ? 400 : 5);
         if (hostile_random(&h, 50) == 0) {

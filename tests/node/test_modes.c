@@ -1,10 +1,10 @@
 /* test_modes.c - what a node may do in each mode.  The table is that of
  * docs/internals/MODES.md.  Each row puts a healthy follower into one mode, and asks every
  * question. */
+#include "cluster.h"
 #include "src/node/health/member_health.h"
 #include "src/node/health/serving.h"
 #include "src/node/modes.h"
-#include "cluster.h"
 #include "tests/support/test.h"
 
 #include <holdfast/log.h>
@@ -48,29 +48,41 @@ static const struct mode {
     struct mode_flags flags;
     enum state_divergence divergence;
     bool is_catching_up;
-    bool is_leader; /* the row tests the leader instead of a follower */
+    bool is_leader;     /* the row tests the leader instead of a follower */
     const char *denied; /* the questions whose answer is no, in their order */
     enum health health;
 } MODES[] = {
     { "healthy", .denied = "", .health = HEALTH_OK },
     { "catching up", .is_catching_up = true, .denied = "ready", .health = HEALTH_BEHIND },
     { "bypassed", { .bypassed = true }, .denied = "ready", .health = HEALTH_BEHIND },
-    { "installing", { .installing = true },
-      .denied = "ready apply flush compact snapshot maintain", .health = HEALTH_BEHIND },
+    { "installing",
+      { .installing = true },
+      .denied = "ready apply flush compact snapshot maintain",
+      .health = HEALTH_BEHIND },
     /* The repair of a real stateless node also refuses requests, which no flag shows. */
-    { "stateless", { .stateless = true, .installing = true },
+    { "stateless",
+      { .stateless = true, .installing = true },
       .denied = "ready apply flush compact snapshot maintain announce vote",
       .health = HEALTH_DAMAGED },
     { "rewriting", { .rewriting = true }, .denied = "flush fetch", .health = HEALTH_DEFRAGMENTING },
-    { "out of space", { .snapshot_too_large = true }, .denied = "ready",
+    { "out of space",
+      { .snapshot_too_large = true },
+      .denied = "ready",
       .health = HEALTH_NO_SPACE },
-    { "out of space, but needed", { .snapshot_too_large = true, .logs_only = true },
-      .denied = "ready", .health = HEALTH_NO_SPACE },
+    { "out of space, but needed",
+      { .snapshot_too_large = true, .logs_only = true },
+      .denied = "ready",
+      .health = HEALTH_NO_SPACE },
     { "disk hangs", { .disk_hangs = true }, .denied = "", .health = HEALTH_HUNG },
-    { "disk stalled", { .disk_hangs = true, .disk_stalled = true }, .denied = "ready lead",
+    { "disk stalled",
+      { .disk_hangs = true, .disk_stalled = true },
+      .denied = "ready lead",
       .health = HEALTH_HUNG },
-    { "disk stalled, as leader", { .disk_hangs = true, .disk_stalled = true }, .is_leader = true,
-      .denied = "ready", .health = HEALTH_HUNG },
+    { "disk stalled, as leader",
+      { .disk_hangs = true, .disk_stalled = true },
+      .is_leader = true,
+      .denied = "ready",
+      .health = HEALTH_HUNG },
     { "suspected to have diverged", .divergence = DIVERGENCE_UNDECIDED, .denied = "ready requests",
       .health = HEALTH_DIVERGED },
     { "diverged", .divergence = DIVERGENCE_CONFIRMED, .denied = "ready requests lead",
@@ -78,13 +90,18 @@ static const struct mode {
     { "diverged, as leader", .divergence = DIVERGENCE_CONFIRMED, .is_leader = true,
       .denied = "ready requests lead", .health = HEALTH_DIVERGED },
     { "abstaining", { .abstains = true }, .denied = "vote", .health = HEALTH_OK },
-    { "fenced", { .fenced = true, .abstains = true }, .denied = "ready requests vote",
+    { "fenced",
+      { .fenced = true, .abstains = true },
+      .denied = "ready requests vote",
       .health = HEALTH_OK },
     { "disputed", { .disputed = true }, .denied = "ready requests", .health = HEALTH_OK },
     { "removed", { .removed = true }, .denied = "ready requests", .health = HEALTH_STOPPING },
-    { "stopping", { .stopping = true }, .denied = "ready requests own-work maintain announce",
+    { "stopping",
+      { .stopping = true },
+      .denied = "ready requests own-work maintain announce",
       .health = HEALTH_STOPPING },
-    { "stopping while rewriting", { .stopping = true, .rewriting = true },
+    { "stopping while rewriting",
+      { .stopping = true, .rewriting = true },
       .denied = "ready requests flush fetch own-work maintain announce",
       .health = HEALTH_STOPPING },
 };
@@ -104,8 +121,12 @@ TEST_SETTINGS(.before_all = test_log_errors_only, .timeout_s = 60);
 LOOP_TEST(each_mode_denies_what_the_table_says, 0, sizeof MODES / sizeof MODES[0])
 {
     const struct mode *mode = &MODES[_i];
-    struct cluster *cluster = cluster_new(&(struct cluster_options){
-        .n = 3, .seed = 5, .disk_min_ms = 1, .disk_max_ms = 2, .delay_min_ms = 1, .delay_max_ms = 2 });
+    struct cluster *cluster = cluster_new(&(struct cluster_options){ .n = 3,
+                                                                     .seed = 5,
+                                                                     .disk_min_ms = 1,
+                                                                     .disk_max_ms = 2,
+                                                                     .delay_min_ms = 1,
+                                                                     .delay_max_ms = 2 });
     ck_assert_int_ge(cluster_await_leader(cluster), 0);
     cluster_run(cluster, 1000);
     uint32_t leader = (uint32_t)cluster_leader(cluster);
@@ -118,8 +139,9 @@ LOOP_TEST(each_mode_denies_what_the_table_says, 0, sizeof MODES / sizeof MODES[0
 
     char denied[128];
     list_denied(node, denied, sizeof denied);
-    ck_assert_msg(strcmp(denied, mode->denied) == 0, "%s: expected to deny \"%s\", but denies \"%s\"",
-                  mode->name, mode->denied, denied);
+    ck_assert_msg(strcmp(denied, mode->denied) == 0,
+                  "%s: expected to deny \"%s\", but denies \"%s\"", mode->name, mode->denied,
+                  denied);
     ck_assert_msg(health_own(node) == mode->health, "%s: expected the health %s, but has %s",
                   mode->name, health_name(mode->health), health_name(health_own(node)));
     cluster_free(cluster);

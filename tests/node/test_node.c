@@ -13,8 +13,12 @@
 
 static struct cluster *reliable_cluster(uint32_t n, uint64_t seed)
 {
-    struct cluster_options options = { .n = n, .seed = seed, .delay_min_ms = 1, .delay_max_ms = 2,
-                                       .disk_min_ms = 1, .disk_max_ms = 3 };
+    struct cluster_options options = { .n = n,
+                                       .seed = seed,
+                                       .delay_min_ms = 1,
+                                       .delay_max_ms = 2,
+                                       .disk_min_ms = 1,
+                                       .disk_max_ms = 3 };
     return cluster_new(&options);
 }
 
@@ -260,9 +264,13 @@ TEST(the_oldest_reads_waiting_for_a_revision_are_evicted_at_the_limit)
     struct cluster *cluster = reliable_cluster(1, 7);
     uint32_t leader = must_lead(cluster);
     for (int i = 0; i < ALL; i++) {
-        ops[i] = (struct op){ .type = OP_BARRIER, .read.consistency = CONSISTENCY_STALE, .read.min_revision = 1000,
-                              .read.max_stale_ms = UINT64_MAX, .deadline_ms = cluster_now(cluster) + 60000,
-                              .done = wait_done, .user = &n_done };
+        ops[i] = (struct op){ .type = OP_BARRIER,
+                              .read.consistency = CONSISTENCY_STALE,
+                              .read.min_revision = 1000,
+                              .read.max_stale_ms = UINT64_MAX,
+                              .deadline_ms = cluster_now(cluster) + 60000,
+                              .done = wait_done,
+                              .user = &n_done };
         node_submit(cluster_node(cluster, leader), &ops[i]);
     }
     cluster_run(cluster, 200);
@@ -471,8 +479,12 @@ LOOP_TEST(a_leader_transfers_leadership_and_flushes_on_shutdown, 0, 3)
 TEST(the_clock_may_advance_within_an_event_loop_iteration)
 {
     for (uint32_t reads = 1; reads <= 7; reads++) {
-        struct cluster_options options = { .n = 3, .seed = 50 + reads, .delay_min_ms = 1,
-                                           .delay_max_ms = 2, .disk_min_ms = 1, .disk_max_ms = 3,
+        struct cluster_options options = { .n = 3,
+                                           .seed = 50 + reads,
+                                           .delay_min_ms = 1,
+                                           .delay_max_ms = 2,
+                                           .disk_min_ms = 1,
+                                           .disk_max_ms = 3,
                                            .slow_turns = 4 + reads };
         struct cluster *cluster = cluster_new(&options);
         uint32_t leader = must_lead(cluster);
@@ -499,8 +511,10 @@ static void deliver_forward(struct cluster *cluster, uint32_t from, uint32_t to,
     frame.forward.command = blob_slice(command);
     struct blob *encoded = frame_encode(&frame);
     blob_unref(command);
-    struct envelope envelope = { .cluster = sender->cluster, .from = sender->id,
-                                 .to = node_identity(cluster_node(cluster, to))->id, .n_frames = 1,
+    struct envelope envelope = { .cluster = sender->cluster,
+                                 .from = sender->id,
+                                 .to = node_identity(cluster_node(cluster, to))->id,
+                                 .n_frames = 1,
                                  .cluster_version = cluster_version_supported() };
     memcpy(envelope.incarnation, sender->incarnation, INCARNATION_SIZE);
     memcpy(bytes, encoded->data, encoded->size);
@@ -576,7 +590,7 @@ enum { WRITERS = 6 };
 struct writer {
     struct client_op op;
     bool busy;
-    uint32_t number;   /* of the last write tried; values grow */
+    uint32_t number; /* of the last write tried; values grow */
     uint32_t acked;
     bool unknown[256]; /* by number: it may still be applied, even after a later one */
 };
@@ -683,9 +697,13 @@ static void one_seed(uint64_t seed)
 {
     rng = seed;
     uint32_t n = seed % 2 == 0 ? 3 : 5;
-    struct cluster_options options = { .n = n, .seed = seed, .delay_min_ms = 1,
-                                       .delay_max_ms = 1 + random_below(30), .loss_percent = random_below(10),
-                                       .duplicate_percent = random_below(20), .disk_min_ms = 1,
+    struct cluster_options options = { .n = n,
+                                       .seed = seed,
+                                       .delay_min_ms = 1,
+                                       .delay_max_ms = 1 + random_below(30),
+                                       .loss_percent = random_below(10),
+                                       .duplicate_percent = random_below(20),
+                                       .disk_min_ms = 1,
                                        .disk_max_ms = 1 + random_below(30) };
     struct cluster *cluster = cluster_new(&options);
     static struct writer writers[WRITERS];

@@ -87,10 +87,11 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
     uint64_t now_us = clock_monotonic_us();
     (void)fd;
     (void)what;
-    TAILQ_FOREACH(pair, &delay->pairs, entry) {
+    TAILQ_FOREACH (pair, &delay->pairs, entry) {
         for (int i = 0; i < 2; i++) {
             struct piece *piece;
-            while ((piece = TAILQ_FIRST(&pair->ends[i].pieces)) != NULL && piece->due_us <= now_us) {
+            while ((piece = TAILQ_FIRST(&pair->ends[i].pieces)) != NULL &&
+                   piece->due_us <= now_us) {
                 TAILQ_REMOVE(&pair->ends[i].pieces, piece, entry);
                 bufferevent_write_buffer(pair->ends[!i].bev, piece->bytes);
                 evbuffer_free(piece->bytes);

@@ -124,14 +124,14 @@ static void on_outranked(void *arg, raft_id peer)
 
 void node_open(struct node *node, uint16_t port)
 {
-    struct transport_config config = { .cluster = 7,
-                                       .self = node->id,
-                                       .connect_timeout_ms = 300,
-                                       .response_timeout_ms = 1500 };
+    struct transport_config config = {
+        .cluster = 7, .self = node->id, .connect_timeout_ms = 300, .response_timeout_ms = 1500
+    };
     char address[64], message[HTTP_MESSAGE_MAX];
     snprintf(address, sizeof address, "127.0.0.1:%u", port);
     config.listen = address;
-    ck_assert_msg(transport_new(base, &config, node->advertised != NULL ? node->advertised : address,
+    ck_assert_msg(transport_new(base, &config,
+                                node->advertised != NULL ? node->advertised : address,
                                 &node->transport, message) == OK,
                   "%s", message);
     node->port = transport_port(node->transport);
@@ -141,8 +141,8 @@ void node_open(struct node *node, uint16_t port)
 
 void node_start(struct node *node)
 {
-    struct network_events events = { on_body, on_unreachable, on_unsent, on_refused,
-                                     get_standing, on_outranked, node };
+    struct network_events events = { on_body,      on_unreachable, on_unsent, on_refused,
+                                     get_standing, on_outranked,   node };
     transport_start(node->transport, &events);
 }
 
@@ -220,7 +220,8 @@ int send_raw_body(const char *path, const char *text, struct node *from, struct 
     size_t body_size = ENVELOPE_SIZE + 4 + length;
     int n = snprintf(head, sizeof head,
                      "POST %s HTTP/1.1\r\nHost: a\r\nContent-Length: %zu\r\n"
-                     "Content-Type: application/octet-stream\r\n\r\n", path, body_size);
+                     "Content-Type: application/octet-stream\r\n\r\n",
+                     path, body_size);
     int fd = tool_connect(to->port);
     ck_assert(tool_send(base, fd, head, (size_t)n));
     ck_assert(tool_send(base, fd, body, body_size));

@@ -1,4 +1,5 @@
-/* peer_fixture.h - what the tests of the peer links share: several nodes in one process, on one loop. */
+/* peer_fixture.h - what the tests of the peer links share: several nodes in one process, on one
+ * loop. */
 #ifndef NET_PEER_FIXTURE_H
 #define NET_PEER_FIXTURE_H
 
@@ -33,7 +34,7 @@ struct node {
     struct standing standing;
     uint32_t outranked; /* how often a copy has proven that it ranks higher */
     enum verdict verdict;
-    bool late;             /* answer from a timer, not from on_body */
+    bool late;        /* answer from a timer, not from on_body */
     raft_id notifies; /* from within on_body, whatever its verdict: "note" to this one, at once */
     raft_id asker;
     char question[64];
@@ -54,7 +55,8 @@ void node_start(struct node *node);
 void set_peer_address(struct node *node, struct node *peer, const char *host, uint16_t port);
 struct network_stats stats_of(const struct node *node);
 
-/* Sends a body from node `from` to node `to` at `path`, on a separate connection, which it returns. */
+/* Sends a body from node `from` to node `to` at `path`, on a separate connection, which it returns.
+ */
 int send_raw_body(const char *path, const char *text, struct node *from, struct node *to);
 
 void wait_count(const uint32_t *what, uint32_t at_least, const char *name);

@@ -178,7 +178,8 @@ static int accept_greeting(int listener, const char *expected)
 static void upgrade(int fd)
 {
     unsigned char bytes[ENVELOPE_SIZE];
-    envelope_encode(&(struct envelope){ .cluster = 7, .from = hidden.id, .to = open_node->id }, bytes);
+    envelope_encode(&(struct envelope){ .cluster = 7, .from = hidden.id, .to = open_node->id },
+                    bytes);
     ck_assert(tool_send_text(base, fd, "HTTP/1.1 101 Switching Protocols\r\n\r\n"));
     ck_assert(tool_send(base, fd, bytes, sizeof bytes));
 }
@@ -186,7 +187,9 @@ static void upgrade(int fd)
 /* The test plays the peer that asks. */
 LOOP_TEST(hostile_requests_for_calls_cause_one_call_at_a_time, 0, 3)
 {
-    static const unsigned char request[] = { 0, 200, ANSWER_CHALLENGE + 1, ANSWER_CALL + LANE_BULK, 8, 7, 6, 5, 4, 3, 2, 1 };
+    static const unsigned char request[] = {
+        0, 200, ANSWER_CHALLENGE + 1, ANSWER_CALL + LANE_BULK, 8, 7, 6, 5, 4, 3, 2, 1
+    };
     static const char *const endings[] = { "\xff\xff\xff\xff", "\x03\x00\x00\x00xyz", "\x10" };
     unsigned char flood[1000 * sizeof request];
     char got[64];
@@ -260,8 +263,8 @@ static void on_middle_event(struct bufferevent *bev, short what, void *arg)
     middle.closed++;
 }
 
-static void on_middle_accept(struct evconnlistener *listener, int fd, struct sockaddr *from, int size,
-                             void *arg)
+static void on_middle_accept(struct evconnlistener *listener, int fd, struct sockaddr *from,
+                             int size, void *arg)
 {
     (void)listener, (void)from, (void)size, (void)arg;
     ck_assert_uint_lt(middle.n, sizeof middle.at / sizeof middle.at[0]);
@@ -280,7 +283,8 @@ static void start_middle(const char *page, uint16_t target, size_t cutoff)
     middle = (struct middle){ .page = page, .target = target, .cutoff = cutoff };
     int fd = tool_listen(&middle.port);
     evutil_make_socket_nonblocking(fd);
-    middle.listener = evconnlistener_new(base, on_middle_accept, NULL, LEV_OPT_CLOSE_ON_FREE, 0, fd);
+    middle.listener =
+        evconnlistener_new(base, on_middle_accept, NULL, LEV_OPT_CLOSE_ON_FREE, 0, fd);
 }
 
 static void stop_middle(void)

@@ -1,4 +1,5 @@
-/* test_duplicate_member.c - two processes with one member's id and data directory, over real sockets.
+/* test_duplicate_member.c - two processes with one member's id and data directory, over real
+ * sockets.
  *
  * A member accepts only one of them at a time, and exactly one of them is told to stop. */
 #include "peer_fixture.h"
@@ -131,8 +132,10 @@ static void start_original(enum place place)
 
 static const struct {
     enum place original, copy;
-} PLACES[] = { { AT_THE_ADDRESS, BEHIND_NAT }, { AT_THE_ADDRESS, ELSEWHERE },
-               { BEHIND_NAT, BEHIND_NAT },     { BEHIND_NAT, AT_THE_ADDRESS },
+} PLACES[] = { { AT_THE_ADDRESS, BEHIND_NAT },
+               { AT_THE_ADDRESS, ELSEWHERE },
+               { BEHIND_NAT, BEHIND_NAT },
+               { BEHIND_NAT, AT_THE_ADDRESS },
                { BEHIND_NAT, ELSEWHERE } };
 enum { N_PLACES = sizeof PLACES / sizeof PLACES[0] };
 
@@ -277,7 +280,9 @@ TEST(a_restart_is_admitted_although_the_old_stream_still_delivers)
 TEST(only_a_fresh_claim_by_another_holder_of_the_key_is_proof)
 {
     enum { OWN = 5 };
-    const struct claim fields = { .process = 7, .started_ms = 1, .term = 2, .commit = 3, .rival = OWN };
+    const struct claim fields = {
+        .process = 7, .started_ms = 1, .term = 2, .commit = 3, .rival = OWN
+    };
     struct claim valid = fields, reflected = fields;
     claim_sign(&valid, STANDING.key);
     ck_assert(claim_proves_copy(&valid, STANDING.key, OWN));

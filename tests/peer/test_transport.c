@@ -333,7 +333,8 @@ TEST(a_body_may_take_longer_than_the_timeout_while_its_bytes_arrive)
     uint16_t port;
     int listener = tool_listen(&port);
     set_peer_address(&nodes[0], &nodes[1], "127.0.0.1", port);
-    network->ops->send(network, nodes[1].id, LANE_BULK, false, frame_of("slow", 100 * sizeof bytes));
+    network->ops->send(network, nodes[1].id, LANE_BULK, false,
+                       frame_of("slow", 100 * sizeof bytes));
     ck_assert_uint_ge(status_of(&nodes[0], &nodes[1]).backlog_bytes, 100 * sizeof bytes);
     int near = accept_one(listener), far = tool_connect(nodes[1].port);
     bool receiving = false;
@@ -403,7 +404,8 @@ TEST(large_frames_arrive_intact_in_messages_within_the_size_limit)
     ck_assert_uint_eq(stats_of(&nodes[1]).bodies_in, 13);
 }
 
-/* With Nagle's algorithm, a small frame may wait 40 ms for the delayed acknowledgement of the last. */
+/* With Nagle's algorithm, a small frame may wait 40 ms for the delayed acknowledgement of the last.
+ */
 TEST(no_round_trip_waits_for_a_delayed_tcp_ack)
 {
     int ends = 0;
@@ -454,7 +456,8 @@ TEST(clients_on_the_raft_port_get_an_explanation)
 }
 
 /* Replays a captured body. */
-static int captured_body(const char *text, struct node *from, struct node *to, char *got, size_t size)
+static int captured_body(const char *text, struct node *from, struct node *to, char *got,
+                         size_t size)
 {
     int fd = send_raw_body("/raft/bulk", text, from, to);
     tool_read(base, fd, got, size, "HOLDFAST", 3000, NULL);
@@ -495,8 +498,9 @@ TEST(a_peer_connects_although_others_fill_the_connection_limit)
 
 TEST(a_busy_address_is_reported_at_creation)
 {
-    struct transport_config config = { .cluster = 7, .self = 1, .connect_timeout_ms = 1,
-                                       .response_timeout_ms = 1 };
+    struct transport_config config = {
+        .cluster = 7, .self = 1, .connect_timeout_ms = 1, .response_timeout_ms = 1
+    };
     char address[64], message[HTTP_MESSAGE_MAX] = "";
     struct transport *transport;
     snprintf(address, sizeof address, "127.0.0.1:%u", nodes[0].port);

@@ -46,7 +46,8 @@ static const struct raft_members *config_at(const struct cluster *c, const struc
                                             raft_index index)
 {
     for (; index > 0; index--) {
-        const struct cluster_entry *entry = index < log->base ? &c->committed_at[index] : &log->at[index];
+        const struct cluster_entry *entry =
+            index < log->base ? &c->committed_at[index] : &log->at[index];
         if (entry->head.kind == RAFT_MEMBERS)
             return entry->head.members;
     }
@@ -124,8 +125,9 @@ static void check_progress(struct cluster *c, struct cluster_node *n)
         MUST(c, progress[i].next > match, "B18: next is not above match");
         MUST(c, match <= n->log.last, "match is beyond the log");
         if (match > 0 && other->disk_term == n->update.term)
-            MUST(c, other->disk.last >= match &&
-                        chain_at(c, &other->disk, match) == chain_at(c, &n->log, match),
+            MUST(c,
+                 other->disk.last >= match &&
+                     chain_at(c, &other->disk, match) == chain_at(c, &n->log, match),
                  "B15: %llu believes that %llu has %llu", (unsigned long long)n->id,
                  (unsigned long long)other->id, (unsigned long long)match);
     }
@@ -194,9 +196,14 @@ static void queue_write(struct cluster *c, struct cluster_node *n, raft_index fi
 {
     MUST(c, n->n_writes < CLUSTER_WRITES_MAX, "the test's write queue is full");
     struct cluster_write *w = &n->writes[n->n_writes++];
-    *w = (struct cluster_write){ .ticket = n->update.ticket, .done_at = 0, .what = n->update.what,
-                                 .term = n->update.term, .vote = n->update.vote, .first = first,
-                                 .n = count, .base = n->update.save.base,
+    *w = (struct cluster_write){ .ticket = n->update.ticket,
+                                 .done_at = 0,
+                                 .what = n->update.what,
+                                 .term = n->update.term,
+                                 .vote = n->update.vote,
+                                 .first = first,
+                                 .n = count,
+                                 .base = n->update.save.base,
                                  .keep = n->update.save.keep };
     if (w->what & RAFT_SAVE_BASE)
         w->snapshot = n->log.at[w->base];
@@ -246,7 +253,8 @@ static void save(struct cluster *c, struct cluster_node *n, const struct cluster
     }
     if (u->what & RAFT_SAVE_BASE) {
         raft_index base = u->save.base;
-        bool same = base <= n->log.last && chain_at(c, &n->log, base) == c->committed_at[base].chain;
+        bool same =
+            base <= n->log.last && chain_at(c, &n->log, base) == c->committed_at[base].chain;
         MUST(c, u->save.keep == same, "B51: what is behind the snapshot of %llu",
              (unsigned long long)base);
         log_begin(&n->log, base, u->save.keep, &c->committed_at[base]);
@@ -320,8 +328,7 @@ static void hold(struct cluster *c, struct cluster_node *n, const struct raft_ms
     packet->msg = *msg;
     if (msg->type == RAFT_APPEND) {
         MUST(c, msg->append.n <= CLUSTER_PACKET_ENTRIES, "an append larger than configured");
-        MUST(c, msg->append.prev >= n->log.base &&
-                    msg->append.prev + msg->append.n <= n->log.last,
+        MUST(c, msg->append.prev >= n->log.base && msg->append.prev + msg->append.n <= n->log.last,
              "an append of what is not there");
         memcpy(packet->entries, &n->log.at[msg->append.prev + 1],
                msg->append.n * sizeof packet->entries[0]);
@@ -416,10 +423,9 @@ enum raft_status cluster_event(struct cluster *c, uint32_t node, const struct ra
         memcpy(entries, packet->entries, sizeof packet->entries);
     } else if (event->type == RAFT_PROPOSE) {
         for (uint32_t i = 0; i < event->propose.n; i++)
-            entries[i] = (struct cluster_entry){
-                .head = { c->node[node]->update.term, event->propose.kinds[i], NULL },
-                .value = ++c->next_value
-            };
+            entries[i] = (struct cluster_entry){ .head = { c->node[node]->update.term,
+                                                           event->propose.kinds[i], NULL },
+                                                 .value = ++c->next_value };
     }
     return step(c, node, event, entries);
 }
@@ -489,7 +495,8 @@ enum raft_status cluster_install(struct cluster *c, uint32_t node, raft_index la
     return cluster_event(c, node, &event);
 }
 
-enum raft_status cluster_change(struct cluster *c, uint32_t node, const struct raft_members *members)
+enum raft_status cluster_change(struct cluster *c, uint32_t node,
+                                const struct raft_members *members)
 {
     struct raft_event event = { .type = RAFT_CHANGE, .now = c->now };
     event.change.members = members;
@@ -580,7 +587,7 @@ void cluster_restart(struct cluster *c, uint32_t node, raft_index applied)
     /* A driver counts as applied and durable only what its log holds durably: a commit index that
      * had come before the disk was done says nothing about what the disk holds. */
     while (applied > base && (applied > n->log.last || applied > c->committed ||
-                           n->log.at[applied].chain != c->committed_at[applied].chain))
+                              n->log.at[applied].chain != c->committed_at[applied].chain))
         applied--;
     if (applied < base)
         applied = base;
@@ -592,10 +599,15 @@ void cluster_restart(struct cluster *c, uint32_t node, raft_index applied)
     }
     struct raft_boot boot = { .base_index = base,
                               .base_term = base == 0 ? 0 : n->log.at[base].head.term,
-                              .term = n->disk_term, .vote = n->disk_vote,
-                              .last_index = n->log.last, .commit = applied,
-                              .members = *config_at(c, &n->log, applied), .configs = configs,
-                              .n_configs = n_configs, .runs = runs, .n_runs = n_runs };
+                              .term = n->disk_term,
+                              .vote = n->disk_vote,
+                              .last_index = n->log.last,
+                              .commit = applied,
+                              .members = *config_at(c, &n->log, applied),
+                              .configs = configs,
+                              .n_configs = n_configs,
+                              .runs = runs,
+                              .n_runs = n_runs };
     raft_init(n->raft, &n->config, &boot, c->now);
     n->issued = n->issued_vote = n->durable = 0;
     memset(&n->update, 0, sizeof n->update);

@@ -62,7 +62,7 @@ struct cluster_node {
     struct raft_update update; /* of the last step */
     enum raft_status status;
     const struct raft_members *config_before; /* in use before the last step */
-    struct cluster_log log;    /* in memory */
+    struct cluster_log log;                   /* in memory */
     struct cluster_log disk;
     raft_term disk_term;
     raft_id disk_vote;
@@ -77,8 +77,8 @@ struct cluster_node {
 
 /* Everything that should happen in a long run, counted. */
 struct cluster_coverage {
-    uint64_t elections, leaders, truncations, refusals, commits, step_downs[4], reads_ok, reads_failed,
-        transfers, stale_self, crashes_with_loss, probes, ignored, invalid;
+    uint64_t elections, leaders, truncations, refusals, commits, step_downs[4], reads_ok,
+        reads_failed, transfers, stale_self, crashes_with_loss, probes, ignored, invalid;
 };
 
 struct cluster {
@@ -86,12 +86,13 @@ struct cluster {
     uint32_t n;
     struct raft_members members; /* at first */
     uint32_t n_configs;
-    struct raft_members configs[CLUSTER_CONFIGS_MAX]; /* that were ever appended; entries point here */
+    struct raft_members
+        configs[CLUSTER_CONFIGS_MAX]; /* that were ever appended; entries point here */
     struct cluster_node *node[CLUSTER_NODES_MAX];
     uint32_t n_net;
     struct cluster_packet *net[CLUSTER_NET_MAX];
     uint64_t next_value;
-    uint32_t split;   /* largest number of entries in a frame; 0: as the core says */
+    uint32_t split; /* largest number of entries in a frame; 0: as the core says */
     bool drop_overflow;
     uint32_t cut; /* appends are cut to this many entries, and reported to the core; 0: never */
 
@@ -125,7 +126,8 @@ enum raft_status cluster_event(struct cluster *c, uint32_t node, const struct ra
 enum raft_status cluster_tick(struct cluster *c, uint32_t node);
 enum raft_status cluster_propose(struct cluster *c, uint32_t node, uint32_t n);
 enum raft_status cluster_read(struct cluster *c, uint32_t node);
-enum raft_status cluster_change(struct cluster *c, uint32_t node, const struct raft_members *members);
+enum raft_status cluster_change(struct cluster *c, uint32_t node,
+                                const struct raft_members *members);
 
 /* Drops the log up to `last`, in memory and at once on disk. */
 enum raft_status cluster_compact(struct cluster *c, uint32_t node, raft_index last);

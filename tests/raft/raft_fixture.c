@@ -20,9 +20,13 @@ void fixture_init(struct fixture *f, uint32_t voters, uint32_t learners)
     f->members.n = voters + learners;
     for (uint32_t i = 0; i < f->members.n; i++)
         f->members.at[i] = (struct raft_member){ .id = i + 1, .voter = i < voters };
-    f->config = (struct raft_config){ .self = FIXTURE_SELF, .election_min_ms = 100,
-                                      .election_max_ms = 200, .heartbeat_ms = 10,
-                                      .batch_entries = 16, .max_inflight = 4, .seed = 7 };
+    f->config = (struct raft_config){ .self = FIXTURE_SELF,
+                                      .election_min_ms = 100,
+                                      .election_max_ms = 200,
+                                      .heartbeat_ms = 10,
+                                      .batch_entries = 16,
+                                      .max_inflight = 4,
+                                      .seed = 7 };
     f->raft = memory_new(raft_size());
 }
 
@@ -47,16 +51,19 @@ static void boot_at(struct fixture *f, struct raft_boot boot, struct terms log)
     raft_init(f->raft, &f->config, &boot, f->now);
 }
 
-void fixture_boot(struct fixture *f, raft_term term, raft_id vote, raft_index commit, struct terms log)
+void fixture_boot(struct fixture *f, raft_term term, raft_id vote, raft_index commit,
+                  struct terms log)
 {
     boot_at(f, (struct raft_boot){ .term = term, .vote = vote, .commit = commit }, log);
 }
 
 void fixture_boot_compacted(struct fixture *f, raft_term term, raft_index base, raft_term base_term,
-                       raft_index commit, struct terms log)
+                            raft_index commit, struct terms log)
 {
-    boot_at(f, (struct raft_boot){ .term = term, .commit = commit, .base_index = base,
-                                   .base_term = base_term }, log);
+    boot_at(f,
+            (struct raft_boot){
+                .term = term, .commit = commit, .base_index = base, .base_term = base_term },
+            log);
 }
 
 void fixture_fini(struct fixture *f)
@@ -89,8 +96,8 @@ enum raft_status fixture_recv(struct fixture *f, struct raft_msg msg, struct ter
     for (uint32_t i = 0; i < entries.n; i++)
         heads[i] = (struct raft_entry){ entries.at[i], RAFT_DATA, NULL };
     if (f->carried != NULL && entries.n > 0)
-        heads[entries.n - 1] = (struct raft_entry){ entries.at[entries.n - 1], RAFT_MEMBERS,
-                                                    f->carried };
+        heads[entries.n - 1] =
+            (struct raft_entry){ entries.at[entries.n - 1], RAFT_MEMBERS, f->carried };
     if (msg.to == 0)
         msg.to = FIXTURE_SELF;
     struct raft_event event = { .type = RAFT_RECV };
@@ -100,7 +107,7 @@ enum raft_status fixture_recv(struct fixture *f, struct raft_msg msg, struct ter
 }
 
 enum raft_status fixture_append(struct fixture *f, raft_id from, raft_term term, raft_index prev,
-                              raft_term prev_term, struct terms entries, raft_index commit)
+                                raft_term prev_term, struct terms entries, raft_index commit)
 {
     struct raft_msg msg = { .type = RAFT_APPEND, .from = from, .term = term };
     msg.append.prev = prev;
@@ -118,8 +125,8 @@ enum raft_status fixture_accept(struct fixture *f, raft_id from, raft_index matc
     return fixture_recv(f, msg, NO_TERMS);
 }
 
-enum raft_status fixture_refuse(struct fixture *f, raft_id from, raft_index prev, raft_index conflict,
-                              raft_term conflict_term)
+enum raft_status fixture_refuse(struct fixture *f, raft_id from, raft_index prev,
+                                raft_index conflict, raft_term conflict_term)
 {
     struct raft_msg msg = { .type = RAFT_APPEND_REPLY, .from = from, .term = f->u.term };
     msg.append_reply.match = prev;
@@ -128,8 +135,8 @@ enum raft_status fixture_refuse(struct fixture *f, raft_id from, raft_index prev
     return fixture_recv(f, msg, NO_TERMS);
 }
 
-enum raft_status fixture_heartbeat(struct fixture *f, raft_id from, raft_term term, raft_index commit,
-                                 raft_term commit_term, uint64_t round)
+enum raft_status fixture_heartbeat(struct fixture *f, raft_id from, raft_term term,
+                                   raft_index commit, raft_term commit_term, uint64_t round)
 {
     struct raft_msg msg = { .type = RAFT_HEARTBEAT, .from = from, .term = term };
     msg.heartbeat.commit = commit;
@@ -146,7 +153,7 @@ enum raft_status fixture_heartbeat_reply(struct fixture *f, raft_id from, uint64
 }
 
 enum raft_status fixture_vote(struct fixture *f, raft_id from, raft_term term, raft_index last,
-                            raft_term last_term)
+                              raft_term last_term)
 {
     struct raft_msg msg = { .type = RAFT_VOTE, .from = from, .term = term };
     msg.vote.last = last;
@@ -155,7 +162,7 @@ enum raft_status fixture_vote(struct fixture *f, raft_id from, raft_term term, r
 }
 
 enum raft_status fixture_pre_vote(struct fixture *f, raft_id from, raft_term term, raft_index last,
-                                raft_term last_term)
+                                  raft_term last_term)
 {
     struct raft_msg msg = { .type = RAFT_VOTE, .from = from, .term = term };
     msg.vote.last = last;
@@ -205,7 +212,7 @@ enum raft_status fixture_unreachable(struct fixture *f, raft_id peer)
 }
 
 enum raft_status fixture_snapshot(struct fixture *f, raft_id from, raft_term term, raft_index base,
-                                raft_term base_term)
+                                  raft_term base_term)
 {
     struct raft_msg msg = { .type = RAFT_SNAPSHOT, .from = from, .term = term };
     msg.snapshot.base = base;
@@ -258,8 +265,8 @@ enum raft_status fixture_change(struct fixture *f, const char *members)
 }
 
 enum raft_status fixture_append_members(struct fixture *f, raft_id from, raft_term term,
-                                      raft_index prev, raft_term prev_term, const char *members,
-                                      raft_index commit)
+                                        raft_index prev, raft_term prev_term, const char *members,
+                                        raft_index commit)
 {
     struct raft_members carried = fixture_members(members);
     f->carried = &carried;

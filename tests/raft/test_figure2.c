@@ -313,8 +313,8 @@ TEST(request_vote_requires_an_up_to_date_log)
         raft_index last;
         raft_term last_term;
         bool granted;
-    } cases[] = { { 3, 2, true }, { 4, 2, true }, { 2, 2, false }, { 9, 1, false },
-                  { 1, 3, true }, { 0, 0, false } };
+    } cases[] = { { 3, 2, true },  { 4, 2, true }, { 2, 2, false },
+                  { 9, 1, false }, { 1, 3, true }, { 0, 0, false } };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         setup(3, 0, 0, TERMS(1, 2, 2));
         fixture_vote(&f, 2, 4, cases[i].last, cases[i].last_term);
@@ -584,7 +584,7 @@ TEST(leaders_send_entries_from_next_index)
     ck_assert_uint_eq(msg->append.prev_term, 2);
     ck_assert_uint_eq(msg->append.n, 3);
     ck_assert_ptr_null(SENT(RAFT_APPEND, 3)); /* its probe is under way */
-    fixture_propose(&f, 1); /* pipelined: without waiting for an answer */
+    fixture_propose(&f, 1);                   /* pipelined: without waiting for an answer */
     ck_assert_uint_eq(SENT(RAFT_APPEND, 2)->append.prev, 5);
     fixture_fini(&f);
 }
@@ -617,7 +617,8 @@ TEST(leaders_decrement_next_index_and_retry)
     fixture_fini(&f);
 }
 
-/* "If there exists an N such that N > commitIndex, a majority of matchIndex[i] >= N, and log[N].term
+/* "If there exists an N such that N > commitIndex, a majority of matchIndex[i] >= N, and
+ * log[N].term
  * == currentTerm: set commitIndex = N" */
 TEST(leaders_commit_entries_stored_on_a_majority)
 {

@@ -8,7 +8,9 @@
 
 static struct fixture f;
 
-enum { INCARNATION = 100 }; /* server i has the incarnation INCARNATION + i, and OTHER + i after its disk was lost */
+enum {
+    INCARNATION = 100
+}; /* server i has the incarnation INCARNATION + i, and OTHER + i after its disk was lost */
 enum { OTHER = 200 };
 
 static void begin(uint32_t voters)
@@ -21,7 +23,9 @@ static void begin(uint32_t voters)
 
 static void grant(raft_id from, raft_incarnation incarnation)
 {
-    struct raft_msg msg = { .type = RAFT_VOTE_REPLY, .from = from, .incarnation = incarnation, .term = f.u.term };
+    struct raft_msg msg = {
+        .type = RAFT_VOTE_REPLY, .from = from, .incarnation = incarnation, .term = f.u.term
+    };
     msg.vote_reply.granted = true;
     msg.vote_reply.candidate = f.config.incarnation;
     fixture_recv(&f, msg, NO_TERMS);
@@ -29,7 +33,9 @@ static void grant(raft_id from, raft_incarnation incarnation)
 
 static void accept(raft_id from, raft_incarnation incarnation, raft_index match)
 {
-    struct raft_msg msg = { .type = RAFT_APPEND_REPLY, .from = from, .incarnation = incarnation, .term = f.u.term };
+    struct raft_msg msg = {
+        .type = RAFT_APPEND_REPLY, .from = from, .incarnation = incarnation, .term = f.u.term
+    };
     msg.append_reply.ok = true;
     msg.append_reply.match = match;
     fixture_recv(&f, msg, NO_TERMS);
@@ -115,13 +121,17 @@ TEST(a_vote_is_not_repeated_during_bootstrap)
 TEST(a_vote_counts_only_for_the_data_directory_that_requested_it)
 {
     begin(2);
-    struct raft_msg msg = { .type = RAFT_VOTE, .from = 2, .incarnation = INCARNATION + 2, .term = 1 };
+    struct raft_msg msg = {
+        .type = RAFT_VOTE, .from = 2, .incarnation = INCARNATION + 2, .term = 1
+    };
     fixture_recv(&f, msg, NO_TERMS);
     ck_assert_uint_eq(fixture_sent(&f, RAFT_VOTE_REPLY, 2)->vote_reply.candidate, INCARNATION + 2);
 
     fixture_tick(&f, 500);
     grant(FIXTURE_SELF, INCARNATION + FIXTURE_SELF);
-    msg = (struct raft_msg){ .type = RAFT_VOTE_REPLY, .from = 2, .incarnation = INCARNATION + 2, .term = 2 };
+    msg = (struct raft_msg){
+        .type = RAFT_VOTE_REPLY, .from = 2, .incarnation = INCARNATION + 2, .term = 2
+    };
     msg.vote_reply.granted = true;
     msg.vote_reply.candidate = OTHER + FIXTURE_SELF;
     fixture_recv(&f, msg, NO_TERMS);
@@ -178,7 +188,9 @@ TEST(progress_is_reset_for_a_learner_with_a_new_disk)
     fixture_step(&f, event);
     accept(4, INCARNATION + 4, 2);
     ck_assert_uint_eq(fixture_progress(&f, 4).match, 2);
-    struct raft_msg msg = { .type = RAFT_HEARTBEAT_REPLY, .from = 4, .incarnation = OTHER + 4, .term = f.u.term };
+    struct raft_msg msg = {
+        .type = RAFT_HEARTBEAT_REPLY, .from = 4, .incarnation = OTHER + 4, .term = f.u.term
+    };
     fixture_recv(&f, msg, NO_TERMS);
     ck_assert_uint_eq(fixture_progress(&f, 4).match, 0);
     fixture_fini(&f);

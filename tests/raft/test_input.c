@@ -49,7 +49,8 @@ static void must_refuse(struct raft_msg msg, struct terms entries)
 }
 
 /* One of the two has lost what was committed: the core reports it. */
-static void must_contradict(struct raft_msg msg, struct terms entries, raft_index index, bool committed)
+static void must_contradict(struct raft_msg msg, struct terms entries, raft_index index,
+                            bool committed)
 {
     must_change_nothing(msg, entries, RAFT_OK, RAFT_CONTRADICTED);
     ck_assert_uint_eq(f.u.contradiction.leader, msg.from);
@@ -73,7 +74,8 @@ TEST(misaddressed_messages_are_refused)
     must_refuse(msg, NO_TERMS);
     msg.type = (enum raft_msg_type)1000;
     must_refuse(msg, NO_TERMS);
-    for (uint32_t type = 0; type < RAFT_MSG_TYPES; type++) { /* no other server may use this one's id */
+    for (uint32_t type = 0; type < RAFT_MSG_TYPES;
+         type++) { /* no other server may use this one's id */
         struct raft_msg own = { .type = (enum raft_msg_type)type, .from = FIXTURE_SELF, .term = 4 };
         must_refuse(own, NO_TERMS);
     }
@@ -189,7 +191,8 @@ TEST(invalid_replies_are_refused_by_a_leader)
     ck_assert_int_eq(f.status, RAFT_OK); /* may have been a member when it was sent to */
     fixture_step(&f, (struct raft_event){ .type = RAFT_SENT, .sent = { .peer = 9, .last = 1 } });
     ck_assert_int_eq(f.status, RAFT_OK);
-    fixture_step(&f, (struct raft_event){ .type = RAFT_UNREACHABLE, .unreachable = { FIXTURE_SELF } });
+    fixture_step(&f,
+                 (struct raft_event){ .type = RAFT_UNREACHABLE, .unreachable = { FIXTURE_SELF } });
     ck_assert_int_eq(f.status, RAFT_INVALID);
     fixture_fini(&f);
 }
@@ -210,8 +213,8 @@ TEST(random_messages_cause_no_crash)
             memset(&msg, 0, sizeof msg);
             size_t buf = sizeof msg - offsetof(struct raft_msg, vote);
             for (size_t k = 0; k < buf; k += 8) {
-                uint64_t number = rand() % 12 == 0 ? UINT64_MAX - (uint64_t)rand() % 3
-                                                   : (uint64_t)rand() % 7;
+                uint64_t number =
+                    rand() % 12 == 0 ? UINT64_MAX - (uint64_t)rand() % 3 : (uint64_t)rand() % 7;
                 memcpy(bytes + k, &number, buf - k < 8 ? buf - k : 8);
             }
             msg.type = (enum raft_msg_type)(rand() % (RAFT_MSG_TYPES + 1));
@@ -269,7 +272,8 @@ TEST(the_term_never_overflows)
     fixture_fini(&f);
 }
 
-/* One heartbeat of a broken peer in the last term would leave the cluster without a leader for ever. */
+/* One heartbeat of a broken peer in the last term would leave the cluster without a leader for
+ * ever. */
 TEST(a_term_far_ahead_is_adopted_in_bounded_increments)
 {
     const raft_term leap = 1 << 20, far = 5 + 2 * leap + 7;
@@ -285,7 +289,8 @@ TEST(a_term_far_ahead_is_adopted_in_bounded_increments)
         fixture_heartbeat(&f, 2, f.u.term + leap / 2, 0, 0, 0);
         ck_assert_uint_eq(f.u.term, 5 + leap);
     }
-    /* A server that was left so far behind finds its leader, at once if a second member is there, */
+    /* A server that was left so far behind finds its leader, at once if a second member is there,
+     */
     fixture_heartbeat(&f, 2, far + leap, 0, 0, 0);
     fixture_vote(&f, 3, far, 9, 5);
     ck_assert_uint_eq(f.u.term, far);

@@ -189,14 +189,14 @@ TEST(invalid_membership_changes_are_refused)
 {
     fixture_lead(&f, "1v 2v 3v 4");
     const char *wrong[] = {
-        "",                                    /* no member */
-        "1 2 3 4",                             /* no voter */
-        "1v 2v 2v",                            /* twice */
-        "0v 1v 2v",                            /* an invalid id */
-        "1vo 2v",                              /* joint */
-        "1v 2v 3v 4",                          /* nothing would change */
-        "4 3v 2v 1v",                          /* nor here */
-        "1v 2v 3v 4v 5v 6v 7v 8v",             /* RAFT_VOTERS_MAX */
+        "",                                        /* no member */
+        "1 2 3 4",                                 /* no voter */
+        "1v 2v 2v",                                /* twice */
+        "0v 1v 2v",                                /* an invalid id */
+        "1vo 2v",                                  /* joint */
+        "1v 2v 3v 4",                              /* nothing would change */
+        "4 3v 2v 1v",                              /* nor here */
+        "1v 2v 3v 4v 5v 6v 7v 8v",                 /* RAFT_VOTERS_MAX */
         "11v 12 13 14 15 16 17 18 19 20 21 22 23", /* 4 + 13 of both */
     };
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
@@ -248,7 +248,8 @@ TEST(a_follower_accepts_many_configurations_in_a_row)
     fixture_init(&f, 3, 0);
     fixture_boot(&f, 1, 0, 1, TERMS(1));
     for (raft_index i = 2; i <= 2 * RAFT_CONFIGS_MAX; i++) {
-        fixture_append_members(&f, 2, 2, i - 1, i == 2 ? 1 : 2, i % 2 ? "1v 2v 3v" : "1v 2v 3v 4", 1);
+        fixture_append_members(&f, 2, 2, i - 1, i == 2 ? 1 : 2, i % 2 ? "1v 2v 3v" : "1v 2v 3v 4",
+                               1);
         ck_assert(SENT(RAFT_APPEND_REPLY, 2)->append_reply.ok);
         fixture_must_use(&f, i % 2 ? "1v 2v 3v" : "1v 2v 3v 4", i);
     }
@@ -261,8 +262,9 @@ TEST(a_follower_accepts_many_configurations_in_a_row)
 
 TEST(invalid_configurations_are_refused)
 {
-    const char *wrong[] = { "1 2", "1v 1v", "0v 1v", "1vo 2vox", "1v 2x", "1ox 2ox",
-                            "1v 2v 3v 4v 5v 6v 7v 8v" };
+    const char *wrong[] = {
+        "1 2", "1v 1v", "0v 1v", "1vo 2vox", "1v 2x", "1ox 2ox", "1v 2v 3v 4v 5v 6v 7v 8v"
+    };
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
         fixture_init(&f, 3, 0);
         fixture_boot(&f, 1, 0, 1, TERMS(1));

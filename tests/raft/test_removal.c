@@ -54,7 +54,8 @@ TEST(a_removed_leader_leads_until_its_removal_is_committed)
     ck_assert_uint_eq(f.trace_v[RAFT_TRACE_STEP_DOWN][0], RAFT_STEP_DOWN_REMOVED);
     for (raft_id id = 2; id <= 4; id++) /* they need not find out */
         ck_assert_uint_eq(SENT(RAFT_HEARTBEAT, id)->heartbeat.commit, 4);
-    ck_assert_ptr_nonnull(SENT(RAFT_TIMEOUT_NOW, 2)); /* the most advanced voter campaigns at once */
+    ck_assert_ptr_nonnull(
+        SENT(RAFT_TIMEOUT_NOW, 2)); /* the most advanced voter campaigns at once */
     ck_assert_uint_eq(fixture_count(&f, RAFT_TIMEOUT_NOW), 1);
     fixture_tick(&f, 5000);
     ck_assert_int_eq(f.u.role, RAFT_FOLLOWER);
@@ -69,7 +70,11 @@ TEST(a_server_being_removed_campaigns_until_its_removal_is_committed)
     for (size_t i = 0; i < 3; i++) {
         fixture_init(&f, 2, 0);
         fixture_boot(&f, 1, 0, 1, TERMS(1));
-        fixture_append_members(&f, 2, 2, 1, 1, i == 0 ? "1ox 2vo" : i == 1 ? "1o 2vo" : "1ox 2vo 3v", 1);
+        fixture_append_members(&f, 2, 2, 1, 1,
+                               i == 0   ? "1ox 2vo"
+                               : i == 1 ? "1o 2vo"
+                                        : "1ox 2vo 3v",
+                               1);
         fixture_append_members(&f, 2, 2, 2, 2, new[i], 2);
         fixture_become_candidate(&f);
         fixture_persist(&f);
@@ -171,7 +176,8 @@ TEST(follower_progress_survives_a_membership_change)
     ck_assert_uint_eq(SENT(RAFT_APPEND, 5)->append.n, 4);
     fixture_accept(&f, 5, 4);
     fixture_must_use(&f, "1v 3v 5v", 4);
-    ck_assert_uint_eq(fixture_progress(&f, 3).match, 3); /* slots 2 and 4 belong to other servers now */
+    ck_assert_uint_eq(fixture_progress(&f, 3).match,
+                      3); /* slots 2 and 4 belong to other servers now */
     ck_assert_uint_eq(fixture_progress(&f, 5).match, 4);
     ck_assert_uint_eq(fixture_progress(&f, 1).match, 3);
     fixture_fini(&f);

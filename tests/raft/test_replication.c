@@ -85,11 +85,11 @@ TEST(flow_control_limits_appends_in_flight)
     ck_assert_uint_eq(SENT(RAFT_APPEND, 2)->append.prev, 4); /* 5 6 */
     fixture_propose(&f, 1);
     ck_assert_ptr_null(SENT(RAFT_APPEND, 2)); /* full */
-    fixture_accept(&f, 2, 3); /* inside an append that the driver has split */
+    fixture_accept(&f, 2, 3);                 /* inside an append that the driver has split */
     ck_assert_ptr_null(SENT(RAFT_APPEND, 2));
     fixture_accept(&f, 2, 4);
     ck_assert_uint_eq(SENT(RAFT_APPEND, 2)->append.prev, 6); /* 7 8 */
-    fixture_accept(&f, 2, 9 - 1); /* one answer for two */
+    fixture_accept(&f, 2, 9 - 1);                            /* one answer for two */
     ck_assert_uint_eq(SENT(RAFT_APPEND, 2)->append.prev, 8);
     ck_assert_uint_eq(SENT(RAFT_APPEND, 2)->append.n, 1);
     fixture_fini(&f);
@@ -216,8 +216,12 @@ TEST(a_leader_ignores_its_own_log_write_from_an_earlier_term)
 
     setup(3, 1, 0, TERMS(1, 1, 1, 1));
     fixture_become_leader(&f); /* term 2, entry 5 */
-    fixture_recv(&f, (struct raft_msg){ .type = RAFT_APPEND_REPLY, .from = 1, .term = 1,
-                                      .append_reply = { .ok = true, .match = 4 } }, NO_TERMS);
+    fixture_recv(&f,
+                 (struct raft_msg){ .type = RAFT_APPEND_REPLY,
+                                    .from = 1,
+                                    .term = 1,
+                                    .append_reply = { .ok = true, .match = 4 } },
+                 NO_TERMS);
     ck_assert_uint_eq(progress_of(1).match, 0);
     fixture_fini(&f);
 }
@@ -262,12 +266,13 @@ TEST(stale_rejections_cause_only_one_resend)
     fixture_fini(&f);
 }
 
-/* A refusal names the last that came, though it is not durable there yet: no need to send it again. */
+/* A refusal names the last that came, though it is not durable there yet: no need to send it again.
+ */
 TEST(received_entries_are_not_resent)
 {
     lead_and_commit(3);
     for (uint32_t i = 0; i < 4; i++)
-        fixture_propose(&f, 2); /* 3..10 */
+        fixture_propose(&f, 2);     /* 3..10 */
     fixture_refuse(&f, 2, 8, 6, 2); /* 7 and 8 were lost; 3..6 are being written */
     ck_assert_uint_eq(SENT(RAFT_APPEND, 2)->append.prev, 6);
     fixture_accept(&f, 2, 4); /* not yet what the probe has asked */

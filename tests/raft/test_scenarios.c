@@ -1,5 +1,5 @@
-/* test_scenarios.c - runs the scripts in tests/raft/scenarios/ and compares what happens with what the file
- * says.  A script is a list of commands, each followed by what it causes, indented.  With
+/* test_scenarios.c - runs the scripts in tests/raft/scenarios/ and compares what happens with what
+ * the file says.  A script is a list of commands, each followed by what it causes, indented.  With
  * HOLDFAST_REWRITE=1 the files are written anew: read the difference before you commit it.
  *
  *   cluster voters=3 learners=0 spares=0 inflight=4 batch=4 prevote=1 checkquorum=1 split=0
@@ -58,8 +58,8 @@ static void print_members(unsigned long long id, const struct raft *raft, uint64
     const struct raft_members *m = raft_members(raft, NULL, NULL);
     print("    %llu uses %s", id, m->joint ? "the joint configuration" : "the configuration");
     for (uint32_t i = 0; i < m->n; i++)
-        print(" %llu%s%s%s", U(m->at[i].id), m->at[i].voter ? "v" : "", m->at[i].old_voter ? "o" : "",
-            m->at[i].leaving ? "x" : "");
+        print(" %llu%s%s%s", U(m->at[i].id), m->at[i].voter ? "v" : "",
+              m->at[i].old_voter ? "o" : "", m->at[i].leaving ? "x" : "");
     print(" of entry %llu\n", U(index));
 }
 
@@ -72,11 +72,12 @@ static void on_trace(void *arg, struct cluster *c, uint32_t node, uint32_t what,
     static const char *const transfer[] = { "", "begins", "TimeoutNow", "gives up" };
     switch ((enum raft_trace)what) {
     case RAFT_TRACE_ROLE:
-        print("    %llu becomes %s, term %llu\n", id, raft_role_name((enum raft_role)v[0]), U(v[1]));
+        print("    %llu becomes %s, term %llu\n", id, raft_role_name((enum raft_role)v[0]),
+              U(v[1]));
         break;
     case RAFT_TRACE_VOTE:
         print("    %llu %s %s to %llu for term %llu\n", id, v[2] ? "grants" : "refuses",
-            v[3] ? "a pre-vote" : "its vote", U(v[0]), U(v[1]));
+              v[3] ? "a pre-vote" : "its vote", U(v[0]), U(v[1]));
         break;
     case RAFT_TRACE_APPEND_REFUSED:
         print("    %llu has no %llu/%llu\n", id, U(v[1]), U(v[2]));
@@ -92,7 +93,7 @@ static void on_trace(void *arg, struct cluster *c, uint32_t node, uint32_t what,
         break;
     case RAFT_TRACE_IGNORED:
         print("    %llu ignores %s of %llu, term %llu\n", id,
-            raft_msg_type_name((enum raft_msg_type)v[0]), U(v[1]), U(v[2]));
+              raft_msg_type_name((enum raft_msg_type)v[0]), U(v[1]), U(v[2]));
         break;
     case RAFT_TRACE_PROBE:
         print("    %llu probes %llu from %llu on\n", id, U(v[0]), U(v[2]));
@@ -108,7 +109,7 @@ static void on_trace(void *arg, struct cluster *c, uint32_t node, uint32_t what,
         break;
     case RAFT_TRACE_INSTALLED:
         print("    %llu installs the snapshot %llu/%llu%s\n", id, U(v[0]), U(v[1]),
-            v[2] ? " and keeps what is behind it" : "");
+              v[2] ? " and keeps what is behind it" : "");
         break;
     case RAFT_TRACE_MEMBERS:
         print_members(id, c->node[node]->raft, v[0]);
@@ -123,29 +124,30 @@ static void on_trace(void *arg, struct cluster *c, uint32_t node, uint32_t what,
 static void print_message(const struct raft_msg *m)
 {
     print("    %llu -> %llu %s term=%llu", U(m->from), U(m->to), raft_msg_type_name(m->type),
-        U(m->term));
+          U(m->term));
     switch (m->type) {
     case RAFT_VOTE:
         print(" last=%llu/%llu%s%s", U(m->vote.last), U(m->vote.last_term),
-            m->vote.pre ? " pre" : "", m->vote.transfer ? " transfer" : "");
+              m->vote.pre ? " pre" : "", m->vote.transfer ? " transfer" : "");
         break;
     case RAFT_VOTE_REPLY:
-        print("%s %s", m->vote_reply.pre ? " pre" : "", m->vote_reply.granted ? "granted" : "refused");
+        print("%s %s", m->vote_reply.pre ? " pre" : "",
+              m->vote_reply.granted ? "granted" : "refused");
         break;
     case RAFT_APPEND:
         print(" prev=%llu/%llu n=%u commit=%llu", U(m->append.prev), U(m->append.prev_term),
-            m->append.n, U(m->append.commit));
+              m->append.n, U(m->append.commit));
         break;
     case RAFT_APPEND_REPLY:
         if (m->append_reply.ok)
             print(" ok match=%llu", U(m->append_reply.match));
         else
             print(" refused prev=%llu hint=%llu/%llu", U(m->append_reply.match),
-                U(m->append_reply.conflict), U(m->append_reply.conflict_term));
+                  U(m->append_reply.conflict), U(m->append_reply.conflict_term));
         break;
     case RAFT_HEARTBEAT:
         print(" commit=%llu/%llu round=%llu", U(m->heartbeat.commit), U(m->heartbeat.commit_term),
-            U(m->heartbeat.round));
+              U(m->heartbeat.round));
         break;
     case RAFT_HEARTBEAT_REPLY:
         print(" round=%llu", U(m->heartbeat_reply.round));
@@ -168,18 +170,19 @@ static void on_step(void *arg, struct cluster *c, uint32_t node)
     const struct cluster_node *n = c->node[node];
     const struct raft_update *u = &n->update;
     if (n->status == RAFT_NOT_LEADER || n->status == RAFT_BUSY || n->status == RAFT_INVALID)
-        print("    %llu: %s\n", U(n->id), n->status == RAFT_NOT_LEADER ? "not leader"
-                                        : n->status == RAFT_BUSY     ? "busy"
-                                                                     : "invalid");
+        print("    %llu: %s\n", U(n->id),
+              n->status == RAFT_NOT_LEADER ? "not leader"
+              : n->status == RAFT_BUSY     ? "busy"
+                                           : "invalid");
     if (u->ticket != 0)
         print("    %llu saves", U(n->id));
     if (u->what & RAFT_SAVE_VOTE)
         print(" term=%llu vote=%llu", U(u->term), U(u->vote));
     if (u->what & RAFT_SAVE_ENTRIES)
         print(" %llu..%llu%s", U(u->save.first), U(u->save.first + u->save.n - 1),
-            u->what & RAFT_SAVE_NOOP      ? " (no-op)"
-            : u->what & RAFT_SAVE_MEMBERS ? " (configuration)"
-                                          : "");
+              u->what & RAFT_SAVE_NOOP      ? " (no-op)"
+              : u->what & RAFT_SAVE_MEMBERS ? " (configuration)"
+                                            : "");
     if (u->what & RAFT_SAVE_BASE)
         print(" base=%llu/%llu", U(u->save.base), U(u->save.base_term));
     if (u->ticket != 0)
@@ -196,8 +199,8 @@ static void on_step(void *arg, struct cluster *c, uint32_t node)
     }
     for (uint32_t i = 0; i < u->n_reads; i++)
         print(u->reads[i].ok ? "    %llu read %llu may be served at %llu\n"
-                           : "    %llu read %llu fails\n",
-            U(n->id), U(u->reads[i].tag), U(u->reads[i].index));
+                             : "    %llu read %llu fails\n",
+              U(n->id), U(u->reads[i].tag), U(u->reads[i].index));
 }
 
 /* ---- commands */
@@ -254,14 +257,16 @@ static void restart(uint32_t node)
 
 static void command_cluster(void)
 {
-    struct raft_config config = { .election_min_ms = 100, .election_max_ms = 200,
+    struct raft_config config = { .election_min_ms = 100,
+                                  .election_max_ms = 200,
                                   .heartbeat_ms = 10,
                                   .batch_entries = (uint32_t)option("batch", 4),
                                   .max_inflight = (uint32_t)option("inflight", 4),
                                   .pre_vote = option("prevote", 1) != 0,
-                                  .check_quorum = option("checkquorum", 1) != 0, .seed = 42 };
+                                  .check_quorum = option("checkquorum", 1) != 0,
+                                  .seed = 42 };
     script.c = cluster_new((uint32_t)option("voters", 3), (uint32_t)option("learners", 0),
-                          (uint32_t)option("spares", 0), &config);
+                           (uint32_t)option("spares", 0), &config);
     script.c->split = (uint32_t)option("split", 0);
     script.c->on_trace = on_trace;
     script.c->on_step = on_step;
@@ -381,8 +386,8 @@ static void command_status(void)
     for (uint32_t i = 0; i < script.c->n; i++) {
         const struct cluster_node *n = script.c->node[i];
         print("    %llu %s term=%llu commit=%llu log:", U(n->id),
-            n->up ? raft_role_name(n->update.role) : "down", U(n->update.term),
-            U(n->update.commit));
+              n->up ? raft_role_name(n->update.role) : "down", U(n->update.term),
+              U(n->update.commit));
         if (n->log.base > 0)
             print(" (%llu)", U(n->log.base));
         for (raft_index k = n->log.base + 1; k <= n->log.last; k++)

@@ -185,12 +185,14 @@ TEST(a_conflict_at_the_last_compacted_entry_needs_a_snapshot)
 {
     lead();
     fixture_compacted(&f, 3);
-    fixture_refuse(&f, 3, 5, 4, 1); /* all of its entries up to 4 are of term 1; base is of term 2 */
+    fixture_refuse(&f, 3, 5, 4,
+                   1); /* all of its entries up to 4 are of term 1; base is of term 2 */
     ck_assert(progress_of(3).snapshot);
     fixture_fini(&f);
     lead();
     fixture_compacted(&f, 3);
-    fixture_refuse(&f, 3, 5, 3, 3); /* its term at 3 is higher than base's: asked about base, it refuses */
+    fixture_refuse(&f, 3, 5, 3,
+                   3); /* its term at 3 is higher than base's: asked about base, it refuses */
     ck_assert_uint_eq(SENT(RAFT_APPEND, 3)->append.prev, 3);
     fixture_refuse(&f, 3, 3, 2, 1);
     ck_assert(progress_of(3).snapshot);
@@ -280,8 +282,8 @@ TEST(an_unreachable_follower_stays_in_the_snapshot_state)
     fixture_fini(&f);
 }
 
-/* Appends up to 8 are in flight, 6 is acknowledged, the log begins behind 7: if what is in flight is
- * lost, there is no append to begin anew with. */
+/* Appends up to 8 are in flight, 6 is acknowledged, the log begins behind 7: if what is in flight
+ * is lost, there is no append to begin anew with. */
 TEST(lost_appends_that_were_compacted_need_a_snapshot)
 {
     for (uint32_t how = 0; how < 4; how++) {
@@ -523,8 +525,9 @@ TEST(a_candidate_steps_down_if_the_snapshot_removes_its_vote)
     fixture_boot(&f, 4, 0, 0, TERMS(1, 1));
     fixture_become_candidate(&f);
     fixture_persist(&f);
-    struct raft_members others = { .n = 2, .at = { { .id = 2, .voter = true },
-                                                   { .id = 3, .voter = true } } };
+    struct raft_members others = {
+        .n = 2, .at = { { .id = 2, .voter = true }, { .id = 3, .voter = true } }
+    };
     struct raft_event event = { .type = RAFT_INSTALLED };
     event.installed.last = 9;
     event.installed.last_term = 4;
@@ -579,8 +582,8 @@ TEST(a_follower_older_than_the_oldest_tracked_term_gets_a_snapshot)
     fixture_fini(&f);
 }
 
-/* What has been forgotten and is not committed cannot be compared, and what cannot be compared is not
- * dropped: it may have been acknowledged. */
+/* What has been forgotten and is not committed cannot be compared, and what cannot be compared is
+ * not dropped: it may have been acknowledged. */
 TEST(a_snapshot_that_ends_before_the_oldest_tracked_term_is_refused)
 {
     fixture_init(&f, 3, 0);

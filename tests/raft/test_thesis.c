@@ -278,7 +278,9 @@ TEST(a_candidate_that_has_timed_out_still_counts_the_votes_of_its_term)
 {
     setup(3, 1, 0, TERMS(1));
     fixture_tick(&f, 200);
-    struct raft_msg vote = { .type = RAFT_VOTE_REPLY, .from = 2, .term = 1, .vote_reply.granted = true };
+    struct raft_msg vote = {
+        .type = RAFT_VOTE_REPLY, .from = 2, .term = 1, .vote_reply.granted = true
+    };
     fixture_recv(&f, vote, NO_TERMS); /* it has not campaigned in this term */
     ck_assert_int_eq(f.u.role, RAFT_PRECANDIDATE);
     fixture_grant(&f, 2, 2);
@@ -294,7 +296,8 @@ TEST(a_candidate_that_has_timed_out_still_counts_the_votes_of_its_term)
 
 static void measure(uint32_t round_trip_ms, uint32_t write_ms)
 {
-    fixture_step(&f, (struct raft_event){ .type = RAFT_LATENCY, .latency = { round_trip_ms, write_ms, 0 } });
+    fixture_step(
+        &f, (struct raft_event){ .type = RAFT_LATENCY, .latency = { round_trip_ms, write_ms, 0 } });
 }
 
 static void must_wait(raft_msec min_ms, raft_msec max_ms)

@@ -16,7 +16,9 @@ static void start_witness(struct raft_position mark)
 
 static enum raft_status receive_mark(raft_term term, raft_index index)
 {
-    return fixture_recv(&f, (struct raft_msg){ .type = RAFT_MARK, .from = 2, .term = term, .mark.index = index }, NO_TERMS);
+    return fixture_recv(
+        &f, (struct raft_msg){ .type = RAFT_MARK, .from = 2, .term = term, .mark.index = index },
+        NO_TERMS);
 }
 
 /* The pre-vote and the vote must agree. */

@@ -45,7 +45,9 @@ static void see(const char *nodes)
 static struct whois_reply *add_reply(unsigned node)
 {
     struct whois_reply *reply = &round_now.replies[round_now.n++];
-    *reply = (struct whois_reply){ .kind = WHOIS_WAITING, .nonce = 100 + node, .expect = discovery.expect };
+    *reply = (struct whois_reply){ .kind = WHOIS_WAITING,
+                                   .nonce = 100 + node,
+                                   .expect = discovery.expect };
     name_of(node, reply->contact);
     name_of(node, reply->raft_addr);
     if (node == 1)
@@ -227,7 +229,7 @@ struct sim_node {
     struct discovery discovery;
     char raft_addr[ADDRESS_MAX + 1];
     struct round round;
-    uint32_t next;        /* the answer that it asks for next */
+    uint32_t next; /* the answer that it asks for next */
     bool begun, joined;
     struct address_list first;
     char view[8];
@@ -347,7 +349,8 @@ static void check_scenario(unsigned scenario)
         if (!players[i].begun || !alive(&players[i].first))
             continue;
         begun_stories += i == 2;
-        ck_assert_msg(in_set(&players[i].first, players[i].raft_addr), "story %u: not its own set", scenario);
+        ck_assert_msg(in_set(&players[i].first, players[i].raft_addr), "story %u: not its own set",
+                      scenario);
         for (unsigned j = 0; j < i; j++) {
             if (!players[j].begun || equal_sets(&players[i].first, &players[j].first))
                 continue;
@@ -356,7 +359,8 @@ static void check_scenario(unsigned scenario)
                 common = common || (in_set(&players[i].first, players[k].raft_addr) &&
                                     in_set(&players[j].first, players[k].raft_addr));
             ck_assert_msg(!common || !alive(&players[j].first),
-                          "story %u: nodes %u and %u live in two clusters that share a node", scenario, i, j);
+                          "story %u: nodes %u and %u live in two clusters that share a node",
+                          scenario, i, j);
         }
     }
 }
@@ -387,17 +391,21 @@ TEST(two_clusters_that_share_a_node_never_both_bootstrap)
         for (unsigned i = 0; i < NODES; i++) {
             struct sim_node *sim_node = &players[i];
             name_of(i, sim_node->raft_addr);
-            sim_node->discovery = (struct discovery){ .raft_addr = sim_node->raft_addr, .nonce = 100 + i,
-                                                    .expect = 3 };
+            sim_node->discovery = (struct discovery){ .raft_addr = sim_node->raft_addr,
+                                                      .nonce = 100 + i,
+                                                      .expect = 3 };
         }
         show_all("012");
         for (unsigned i = 0; i < NODES; i++)
             begin_round(&players[i]);
-        /* Quiet until `chaos_start`; then some nodes stand still while the others see other sets. */
-        unsigned restless = 20 + draw(400), chaos_start = 20 + draw(150), calm = chaos_start + 50 + draw(300);
+        /* Quiet until `chaos_start`; then some nodes stand still while the others see other sets.
+         */
+        unsigned restless = 20 + draw(400), chaos_start = 20 + draw(150),
+                 calm = chaos_start + 50 + draw(300);
         bool hard = draw(2) == 0;
         for (unsigned i = 0; i < STEPS; i++) {
-            if (i == chaos_start) /* 0 and 1 may have all the answers for 012, and 2 turns to 3 and 4 */
+            if (i ==
+                chaos_start) /* 0 and 1 may have all the answers for 012, and 2 turns to 3 and 4 */
                 stalled = hard ? 3 : draw(1U << NODES);
             if (i == calm)
                 stalled = 0;

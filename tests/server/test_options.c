@@ -60,7 +60,7 @@ static void no_config(void)
 #define ck_refused(sentence, ...)                              \
     do {                                                       \
         ck_assert_msg(!load(__VA_ARGS__), "it was accepted");  \
-        ck_assert_ptr_nonnull(strstr(why, sentence) ? why : (fprintf(stderr, "said: %s\n", why), NULL)); \
+        ck_assert_msg(strstr(why, sentence), "said: %s", why); \
     } while (0)
 
 TEST_SETTINGS(.tear_down = no_config);
@@ -83,7 +83,8 @@ TEST(the_defaults_give_a_single_node_cluster)
 TEST(flags_are_accepted_with_one_dash)
 {
     ck_assert_msg(load("-id=node1", "-raft-addr=localhost:9001", "-http-addr=localhost:8001",
-                       "-data-dir=./data", "-peers=localhost:9002,localhost:9003", NULL), "%s", why);
+                       "-data-dir=./data", "-peers=localhost:9002,localhost:9003", NULL),
+                  "%s", why);
     ck_assert_uint_eq(options.peers.n, 2);
     ck_assert_str_eq(options.peers.at[0], "localhost:9002");
     ck_assert_str_eq(options.peers.at[1], "localhost:9003");
@@ -119,13 +120,15 @@ TEST(values_that_would_be_capped_or_ignored_are_refused)
     ck_refused("at least 1000ms, or 0", "--degraded-after=999ms", NULL);
     ck_assert_msg(load("--trace-rate=1", "--trace-collector=http://a", NULL), "%s", why);
     ck_refused("without trace-collector", "--trace-rate=1", NULL);
-    ck_assert_msg(load("--tls-min-version=TLSv1.3", "--tls-cert=a", "--tls-key=b", NULL), "%s", why);
+    ck_assert_msg(load("--tls-min-version=TLSv1.3", "--tls-cert=a", "--tls-key=b", NULL), "%s",
+                  why);
     ck_refused("does not turn TLS on", "--tls-min-version=1.3", NULL);
     ck_refused("--peers is repeated", "--peers=a:1", "--peers=b:1", NULL);
     ck_refused("--join is repeated", "--join", "a:1", "-join", "b:1", NULL);
     ck_assert_msg(load("--peers=a:1", "--peers=", "--peers=b:1", NULL), "%s", why);
     ck_refused("--allow-host is repeated", "--allow-host=a", "--allow-host=b", NULL);
-    ck_refused("--allow-origin is repeated", "--allow-origin=http://a", "--allow-origin=http://b", NULL);
+    ck_refused("--allow-origin is repeated", "--allow-origin=http://a", "--allow-origin=http://b",
+               NULL);
     ck_refused("--optional is repeated", "--optional=auth", "--optional=peer-tls", NULL);
 }
 
@@ -152,7 +155,8 @@ TEST(errors_for_invalid_values_name_the_valid_ones)
     ck_refused("listed twice", "--peers=localhost:9002,localhost:9002", NULL);
     ck_refused("empty entry", "--peers=localhost:9002,,localhost:9003", NULL);
     ck_refused("own http-addr", "--peers=localhost:8001", NULL);
-    ck_refused("--raft-listen=0.0.0.0:9001 --raft-addr=HOST:9001", "--raft-addr=0.0.0.0:9001", NULL);
+    ck_refused("--raft-listen=0.0.0.0:9001 --raft-addr=HOST:9001", "--raft-addr=0.0.0.0:9001",
+               NULL);
     ck_refused("--http-listen=[::0]:80 --http-addr=HOST:80", "--http-addr=[::0]:80", NULL);
     ck_refused("0:9002 does not identify a machine", "--peers=0:9002", NULL);
     ck_refused("different ports", "--http-listen=a:8,a:9", "--raft-listen=a:9", NULL);
@@ -174,7 +178,8 @@ TEST(discovery_sources_are_parsed)
     ck_assert_str_eq(options.discover.name, "holdfast.default.svc");
     ck_assert_uint_eq(options.discover.port, 9001);
     ck_assert_uint_eq(options.expect, 3);
-    ck_assert_msg(load("--discover=dns-srv:_raft._tcp.holdfast", "--dns-server=10.0.0.1:53", NULL), "%s", why);
+    ck_assert_msg(load("--discover=dns-srv:_raft._tcp.holdfast", "--dns-server=10.0.0.1:53", NULL),
+                  "%s", why);
     ck_assert_int_eq(options.discover.kind, DISCOVER_SRV);
     ck_assert_str_eq(options.discover.name, "_raft._tcp.holdfast");
     ck_assert_str_eq(options.dns_server, "10.0.0.1:53");
@@ -205,8 +210,9 @@ TEST(more_than_seven_members_are_refused)
 TEST(durations_and_sizes_are_parsed)
 {
     ck_refused("out of range", "--election-timeout=1-2s", "--flush-interval=2m", NULL);
-    ck_assert_msg(load("--election-timeout=1s-1500ms", "--flush-interval=1m",
-                       "--log-map-size=1GiB", "--redirect", NULL), "%s", why);
+    ck_assert_msg(load("--election-timeout=1s-1500ms", "--flush-interval=1m", "--log-map-size=1GiB",
+                       "--redirect", NULL),
+                  "%s", why);
     ck_assert_uint_eq(options.election.min_ms, 1000);
     ck_assert_uint_eq(options.election.max_ms, 1500);
     ck_assert_uint_eq(options.flush_ms, 60000);
@@ -226,8 +232,9 @@ TEST(durations_and_sizes_are_parsed)
 
 TEST(units_of_sizes_mean_the_same_however_written)
 {
-    static const char *const eight[] = { "8G", "8GB", "8GiB", "8g", "8192M", "8192MB", "8388608K",
-                                         "8388608KiB", "8589934592", "8Gi", "8192Mi", "8.0GiB" };
+    static const char *const eight[] = { "8G",         "8GB",    "8GiB",     "8g",
+                                         "8192M",      "8192MB", "8388608K", "8388608KiB",
+                                         "8589934592", "8Gi",    "8192Mi",   "8.0GiB" };
     for (size_t i = 0; i < sizeof eight / sizeof eight[0]; i++) {
         char flag[64];
         snprintf(flag, sizeof flag, "--quota=%s", eight[i]);
@@ -316,8 +323,10 @@ TEST(an_invalid_line_of_the_file_is_reported)
     with_config("id = n1\nheartbeat-intervall = 20ms\n");
     char flag[80], sentence[200];
     snprintf(flag, sizeof flag, "--config=%s", config_path);
-    snprintf(sentence, sizeof sentence, "%s:2: there is no option heartbeat-intervall; did you mean "
-             "heartbeat-interval?", config_path);
+    snprintf(sentence, sizeof sentence,
+             "%s:2: there is no option heartbeat-intervall; did you mean "
+             "heartbeat-interval?",
+             config_path);
     ck_refused(sentence, flag, NULL);
     write_file(config_path, "http-addr localhost:8001\n");
     ck_refused("has no '='", flag, NULL);
@@ -337,8 +346,9 @@ TEST(flags_and_arguments_may_be_mixed)
         uint64_t count;
         const char *colour;
     } out = { 0 };
-    char *argv[] = { (char[]){ "paint" }, (char[]){ "a" }, (char[]){ "-cou=3" }, (char[]){ "-5" },
-                     (char[]){ "--col" }, (char[]){ "-red" }, (char[]){ "--" }, (char[]){ "--count" } };
+    char *argv[] = { (char[]){ "paint" }, (char[]){ "a" },      (char[]){ "-cou=3" },
+                     (char[]){ "-5" },    (char[]){ "--col" },  (char[]){ "-red" },
+                     (char[]){ "--" },    (char[]){ "--count" } };
     int argc = sizeof argv / sizeof argv[0];
     ck_assert_msg(flags_read(table, 0, &argc, argv, &out, why) == FLAGS_READ, "%s", why);
     ck_assert_int_eq(argc, 3);

@@ -225,4 +225,6 @@ const char *const sim_real_counters[] = {
     [REAL_COUNTERS] = NULL,
 };
 
-_Static_assert((int)CORE_COUNTERS < (int)SIM_COUNTERS_MAX && (int)REAL_COUNTERS < (int)SIM_COUNTERS_MAX, "all counters fit");
+_Static_assert((int)CORE_COUNTERS < (int)SIM_COUNTERS_MAX &&
+                   (int)REAL_COUNTERS < (int)SIM_COUNTERS_MAX,
+               "all counters fit");

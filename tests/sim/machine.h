@@ -1,5 +1,5 @@
-/* machine.h - the hardware of a run: all nodes have the same disks and links.  Faults come on top of
- * it and end; the machine stays, and the cluster has to work on it. */
+/* machine.h - the hardware of a run: all nodes have the same disks and links.  Faults come on top
+ * of it and end; the machine stays, and the cluster has to work on it. */
 #ifndef TESTS_SIM_MACHINE_H
 #define TESTS_SIM_MACHINE_H
 
@@ -7,11 +7,11 @@
 
 struct sim_machine { /* all zero: it takes no time */
     struct sim_random dice;
-    uint32_t flush_us;     /* 0.1 ms to 1 s; a write takes two flushes */
-    uint32_t hiccups;      /* per mille of the writes take up to twice as long, and 200 ms more */
+    uint32_t flush_us;      /* 0.1 ms to 1 s; a write takes two flushes */
+    uint32_t hiccups;       /* per mille of the writes take up to twice as long, and 200 ms more */
     uint32_t round_trip_us; /* up to 300 ms */
-    uint32_t bytes_per_ms; /* of a link: 2 Mbit/s to 1 Gbit/s */
-    uint64_t disk_bytes;   /* 256 MiB to 256 GiB */
+    uint32_t bytes_per_ms;  /* of a link: 2 Mbit/s to 1 Gbit/s */
+    uint64_t disk_bytes;    /* 256 MiB to 256 GiB */
 };
 
 /* Most machines are fast, because those get the most done in a run; `fast` insists on that. */

@@ -14,7 +14,8 @@ static const char usage[] =
     "       holdfast-sim --mutants [--all] [--jobs J] [NAME...]\n"
     "Tier 1 is the Raft core alone, tier 2 the whole node with clients.  Tier 3 crosses changes\n"
     "of members and leaders with faults, by default each case once.  With --seed one run is\n"
-    "replayed; --trace shows everything that happens in it.  Seeds from 1000000000 on have witnesses.\n";
+    "replayed; --trace shows everything that happens in it.  Seeds from 1000000000 on have "
+    "witnesses.\n";
 
 struct arguments {
     struct runner_options run;
@@ -26,13 +27,12 @@ struct arguments {
 static bool parse(int argc, char **argv, struct arguments *a)
 {
     static const struct option options[] = {
-        { "tier", required_argument, NULL, 't' },   { "seed", required_argument, NULL, 's' },
-        { "seeds", required_argument, NULL, 'n' },  { "from", required_argument, NULL, 'f' },
+        { "tier", required_argument, NULL, 't' },    { "seed", required_argument, NULL, 's' },
+        { "seeds", required_argument, NULL, 'n' },   { "from", required_argument, NULL, 'f' },
         { "minutes", required_argument, NULL, 'm' }, { "jobs", required_argument, NULL, 'j' },
-        { "trace", no_argument, NULL, 'v' },        { "mutants", no_argument, NULL, 'M' },
-        { "all", no_argument, NULL, 'a' },
-        { "mutant", required_argument, NULL, 'o' }, { "help", no_argument, NULL, 'h' },
-        { NULL, 0, NULL, 0 },
+        { "trace", no_argument, NULL, 'v' },         { "mutants", no_argument, NULL, 'M' },
+        { "all", no_argument, NULL, 'a' },           { "mutant", required_argument, NULL, 'o' },
+        { "help", no_argument, NULL, 'h' },          { NULL, 0, NULL, 0 },
     };
     int c;
     while ((c = getopt_long(argc, argv, "", options, NULL)) != -1) {
@@ -41,17 +41,39 @@ static bool parse(int argc, char **argv, struct arguments *a)
         case 't':
             a->run.tier = number == 3 ? SIM_CROSSING : number == 2 ? SIM_NODE : SIM_CORE;
             break;
-        case 's': a->seed = number; a->one = true; break;
-        case 'n': a->run.seeds = number; break;
-        case 'f': a->run.from = number; break;
-        case 'm': a->run.minutes = (uint32_t)number; break;
-        case 'j': a->run.jobs = number < 1 ? 1 : number > 64 ? 64 : (uint32_t)number; break;
-        case 'v': a->trace = true; break;
-        case 'M': a->mutants = true; break;
-        case 'a': a->all = true; break;
-        case 'o': a->mutant = optarg; break;
-        case 'h': a->help = true; break;
-        default: return false;
+        case 's':
+            a->seed = number;
+            a->one = true;
+            break;
+        case 'n':
+            a->run.seeds = number;
+            break;
+        case 'f':
+            a->run.from = number;
+            break;
+        case 'm':
+            a->run.minutes = (uint32_t)number;
+            break;
+        case 'j':
+            a->run.jobs = number < 1 ? 1 : number > 64 ? 64 : (uint32_t)number;
+            break;
+        case 'v':
+            a->trace = true;
+            break;
+        case 'M':
+            a->mutants = true;
+            break;
+        case 'a':
+            a->all = true;
+            break;
+        case 'o':
+            a->mutant = optarg;
+            break;
+        case 'h':
+            a->help = true;
+            break;
+        default:
+            return false;
         }
     }
     return true;

@@ -89,7 +89,8 @@ static bool is_required(const struct runner_options *options, const char *name)
     return name[0] != '~' && (name[0] == '+') == (options->from >= SIM_WITNESS_SEED);
 }
 
-static bool print_coverage(const struct runner_options *options, const uint64_t *coverage, uint64_t seeds)
+static bool print_coverage(const struct runner_options *options, const uint64_t *coverage,
+                           uint64_t seeds)
 {
     const char *const *names = options->tier == SIM_CORE ? sim_core_counters : sim_real_counters;
     bool good = true;
@@ -108,14 +109,15 @@ static bool print_coverage(const struct runner_options *options, const uint64_t 
 
 int runner_seeds(const struct runner_options *options)
 {
-    struct board *board = mmap(NULL, sizeof *board, PROT_READ | PROT_WRITE,
-                               MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    struct board *board =
+        mmap(NULL, sizeof *board, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     if (board == MAP_FAILED)
         return 1;
     uint64_t begin = clock_ms();
     bool good = run_workers(options, board,
                             options->minutes != 0 ? begin + 60000 * (uint64_t)options->minutes : 0);
-    uint64_t took = clock_ms() - begin + 1, seeds = 0, events = 0, coverage[SIM_COUNTERS_MAX] = { 0 };
+    uint64_t took = clock_ms() - begin + 1, seeds = 0, events = 0,
+             coverage[SIM_COUNTERS_MAX] = { 0 };
     for (uint32_t job = 0; job < options->jobs; job++) {
         const struct worker *worker = &board->worker[job];
         seeds += worker->seeds;
@@ -134,8 +136,8 @@ int runner_seeds(const struct runner_options *options)
         good = false;
     printf("tier=%d from=%" PRIu64 " seeds=%" PRIu64 " events=%" PRIu64 " events_per_seed=%" PRIu64
            " seconds=%" PRIu64 ".%03" PRIu64 " seeds_per_second=%" PRIu64 " jobs=%u %s\n",
-           (int)options->tier, options->from, seeds, events, seeds > 0 ? events / seeds : 0, took / 1000,
-           took % 1000, seeds * 1000 / took, options->jobs, good ? "ok" : "FAILED");
+           (int)options->tier, options->from, seeds, events, seeds > 0 ? events / seeds : 0,
+           took / 1000, took % 1000, seeds * 1000 / took, options->jobs, good ? "ok" : "FAILED");
     munmap(board, sizeof *board);
     return good ? 0 : 1;
 }

@@ -23,8 +23,12 @@ struct sim_result {
     char why[SIM_WHY_MAX]; /* failed: which invariant, and how */
 };
 
-enum { SIM_WITNESS_SEED = 1000000000 }; /* in tiers 1 and 2, seeds from this one on have witnesses */
-enum { SIM_UPGRADE_SEED = 2000000000 }; /* in tier 2 they mix two releases; the odd ones have witnesses */
+enum {
+    SIM_WITNESS_SEED = 1000000000
+}; /* in tiers 1 and 2, seeds from this one on have witnesses */
+enum {
+    SIM_UPGRADE_SEED = 2000000000
+}; /* in tier 2 they mix two releases; the odd ones have witnesses */
 
 enum sim_tier { SIM_CORE = 1, SIM_NODE = 2, SIM_CROSSING = 3 };
 
@@ -131,7 +135,8 @@ static inline uint64_t sim_real_us(const struct sim_clock *clock, uint64_t local
         return UINT64_MAX;
     if (local_ms * 1000 <= clock->local_us)
         return clock->real_us;
-    return clock->real_us + ((local_ms * 1000 - clock->local_us) * 1000 + clock->rate - 1) / clock->rate;
+    return clock->real_us +
+           ((local_ms * 1000 - clock->local_us) * 1000 + clock->rate - 1) / clock->rate;
 }
 
 static inline void sim_clock_set(struct sim_clock *clock, uint64_t now_us, uint32_t rate)
@@ -162,7 +167,8 @@ bool sim_heap_next(struct sim_heap *heap, struct sim_event *out);
 /* ---- coverage counters: events that a long run must have seen */
 
 enum { SIM_COUNTERS_MAX = 160 };
-/* A name that begins with ~ may stay 0.  Those with + are the ones that seeds with witnesses need. */
+/* A name that begins with ~ may stay 0.  Those with + are the ones that seeds with witnesses need.
+ */
 extern const char *const sim_core_counters[], *const sim_real_counters[]; /* end with NULL */
 
 #endif

@@ -20,8 +20,8 @@ struct machine {
     struct statemachine *sm;
     struct blob **log; /* log[i] is entry i + 1; NULL: an empty entry */
     raft_index last;
-    struct command_result result; /* of the last apply */
-    uint64_t part;                /* work in one part of an entry; 0: all at once */
+    struct command_result result;       /* of the last apply */
+    uint64_t part;                      /* work in one part of an entry; 0: all at once */
     void (*between)(struct machine *m); /* called after each part but the last */
 };
 

@@ -9,28 +9,35 @@
 static struct blob *role_of(const char *name, enum auth_access access, const char *prefix)
 {
     static struct auth_role role;
-    role = (struct auth_role){ .name = slice_text(name), .n = 1,
-                               .permissions = { { .scope = GRANT_PREFIX, .access = access,
-                                                  .key = slice_text(prefix) } } };
+    role = (struct auth_role){
+        .name = slice_text(name),
+        .n = 1,
+        .permissions = { { .scope = GRANT_PREFIX, .access = access, .key = slice_text(prefix) } }
+    };
     return command_encode_role(&role);
 }
 
 static struct blob *token_of(uint64_t id, const char *name, const char *role, uint64_t expires_ms)
 {
-    struct auth_token token = { .id = id, .name = slice_text(name), .n_roles = 1,
-                                .roles = { slice_text(role) }, .expires_ms = expires_ms };
+    struct auth_token token = { .id = id,
+                                .name = slice_text(name),
+                                .n_roles = 1,
+                                .roles = { slice_text(role) },
+                                .expires_ms = expires_ms };
     memset(token.digest, 7, sizeof token.digest);
     return command_encode_token(&token);
 }
 
-static const struct command_result *apply_as(struct machine *m, uint64_t token, struct blob *command)
+static const struct command_result *apply_as(struct machine *m, uint64_t token,
+                                             struct blob *command)
 {
     struct blob *as = command_encode_as_user(token, 0, blob_slice(command));
     blob_unref(command);
     return machine_apply(m, as);
 }
 
-static const struct command_result *ops_as(struct machine *m, uint64_t token, const struct kv_op *ops, uint32_t n)
+static const struct command_result *ops_as(struct machine *m, uint64_t token,
+                                           const struct kv_op *ops, uint32_t n)
 {
     return apply_as(m, token, batch_of(ops, n));
 }
@@ -59,8 +66,12 @@ TEST(each_operation_of_a_batch_is_authorized)
     struct machine m;
     begin(&m);
     uint64_t revision = statemachine_revision(m.sm);
-    const struct kv_op refused[] = { op_get("b"), op_set("b", "2"), op_delete("b"), op_delete_prefix("app"),
-                                     op_delete_prefix(""), if_revision(op_get("b"), 99),
+    const struct kv_op refused[] = { op_get("b"),
+                                     op_set("b", "2"),
+                                     op_delete("b"),
+                                     op_delete_prefix("app"),
+                                     op_delete_prefix(""),
+                                     if_revision(op_get("b"), 99),
                                      if_exists(op_set("none", "2")) };
     for (uint32_t i = 0; i < sizeof refused / sizeof refused[0]; i++) {
         const struct kv_op both[] = { op_set("app/a", "2"), refused[i] };
@@ -126,7 +137,8 @@ TEST(a_deleted_role_is_permanently_revoked_from_its_tokens)
     ck_assert_int_eq(as(&m, 1, op_get("app/a")), ERR_FORBIDDEN);
     ck_assert_int_eq(machine_apply(&m, role_of("app", ACCESS_WRITE, ""))->err, OK);
     ck_assert_int_eq(as(&m, 1, op_get("app/a")), ERR_FORBIDDEN);
-    ck_assert_int_eq(machine_apply(&m, command_encode_delete_role(slice_text("none")))->err, ERR_NO_ROLE);
+    ck_assert_int_eq(machine_apply(&m, command_encode_delete_role(slice_text("none")))->err,
+                     ERR_NO_ROLE);
     expect_verified(&m);
     machine_flush(&m);
     machine_crash(&m, 0);
@@ -138,13 +150,15 @@ TEST(names_and_ids_are_unique)
 {
     struct machine m;
     begin(&m);
-    ck_assert_int_eq(machine_apply(&m, token_of(1, "one", "app", 0))->err, OK); /* asked for once more */
+    ck_assert_int_eq(machine_apply(&m, token_of(1, "one", "app", 0))->err,
+                     OK); /* asked for once more */
     ck_assert_int_eq(machine_apply(&m, token_of(1, "other", "app", 0))->err, ERR_TOKEN_EXISTS);
     ck_assert_int_eq(machine_apply(&m, token_of(5, "one", "app", 0))->err, ERR_TOKEN_EXISTS);
     ck_assert_int_eq(machine_apply(&m, token_of(5, "five", "none", 0))->err, ERR_NO_ROLE);
     ck_assert_int_eq(machine_apply(&m, token_of(5, "five", "root", m.last + 2))->err, OK);
     ck_assert_int_eq(as(&m, 5, op_set("b", "root")), ERR_UNAUTHENTICATED);
-    ck_assert_int_eq(machine_apply(&m, token_of(6, "five", "root", 0))->err, OK); /* the old one has expired */
+    ck_assert_int_eq(machine_apply(&m, token_of(6, "five", "root", 0))->err,
+                     OK); /* the old one has expired */
     ck_assert_int_eq(as(&m, 6, op_set("b", "root")), OK);
     ck_assert_int_eq(as(&m, 5, op_set("b", "root")), ERR_UNAUTHENTICATED);
     expect_verified(&m);
@@ -157,7 +171,8 @@ TEST(changing_roles_and_tokens_needs_the_auth_permission)
     begin(&m);
     ck_assert_int_eq(apply_as(&m, 1, role_of("app", ACCESS_WRITE, ""))->err, ERR_FORBIDDEN);
     ck_assert_int_eq(apply_as(&m, 1, token_of(8, "eight", "root", 0))->err, ERR_FORBIDDEN);
-    ck_assert_int_eq(apply_as(&m, 1, command_encode_delete_token(slice_text("two")))->err, ERR_FORBIDDEN);
+    ck_assert_int_eq(apply_as(&m, 1, command_encode_delete_token(slice_text("two")))->err,
+                     ERR_FORBIDDEN);
     machine_apply(&m, token_of(7, "admin", "root", 0));
     ck_assert_int_eq(apply_as(&m, 7, role_of("app", ACCESS_WRITE, ""))->err, OK);
     ck_assert_int_eq(as(&m, 1, op_set("b", "2")), OK);
@@ -177,13 +192,15 @@ TEST(roles_and_tokens_are_limited_and_expired_tokens_are_evicted)
     ck_assert_int_eq(machine_apply(&m, role_of("role7", ACCESS_READ, "x"))->err, OK);
     for (uint32_t i = 1; i <= TOKENS_MAX; i++) {
         snprintf(name, sizeof name, "token%u", i);
-        ck_assert_int_eq(machine_apply(&m, token_of(i, name, "role7", i == 77 ? 10000 : 0))->err, OK);
+        ck_assert_int_eq(machine_apply(&m, token_of(i, name, "role7", i == 77 ? 10000 : 0))->err,
+                         OK);
     }
     ck_assert_int_eq(machine_apply(&m, token_of(9999, "more", "role7", 0))->err, ERR_TOO_LARGE);
     while (m.last < 10000)
         machine_apply(&m, NULL);
     ck_assert_int_eq(machine_apply(&m, token_of(9999, "more", "role7", 0))->err, OK);
-    ck_assert_int_eq(machine_apply(&m, command_encode_delete_token(slice_text("token77")))->err, ERR_NO_TOKEN);
+    ck_assert_int_eq(machine_apply(&m, command_encode_delete_token(slice_text("token77")))->err,
+                     ERR_NO_TOKEN);
     expect_verified(&m);
     machine_fini(&m);
 }
@@ -236,7 +253,8 @@ TEST(enabling_auth_refuses_later_unauthenticated_entries)
 
 TEST(a_password_change_refuses_later_entries_with_the_old_one)
 {
-    const struct auth_edit password = { .kind = EDIT_SET_PASSWORD, .user = slice_text("one"),
+    const struct auth_edit password = { .kind = EDIT_SET_PASSWORD,
+                                        .user = slice_text("one"),
                                         .digest = { 1 } };
     const struct kv_op write = op_set("app/a", "2");
     struct machine m;

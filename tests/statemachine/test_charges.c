@@ -40,12 +40,12 @@ static struct blob *put(const char *key, const char *value)
 
 static struct blob *grant(uint64_t id)
 {
-    return command_encode_lease(&(struct lease_info) { .id = id, .ttl_ms = 60000 });
+    return command_encode_lease(&(struct lease_info){ .id = id, .ttl_ms = 60000 });
 }
 
 static struct blob *revert(uint64_t to)
 {
-    return program_of((struct kv_op) { KV_REVERT, SCOPE_PREFIX, .as_of = to });
+    return program_of((struct kv_op){ KV_REVERT, SCOPE_PREFIX, .as_of = to });
 }
 
 static struct blob *keyed(const char *key, struct blob *command /* takes */)
@@ -59,7 +59,7 @@ static struct blob *keyed(const char *key, struct blob *command /* takes */)
 static struct blob *import(enum import_action action, uint64_t revision, struct kv_page *items)
 {
     struct blob *command = command_encode_import(
-        &(struct import_step) { action, 1, 1, revision, kv_page_slice(items) });
+        &(struct import_step){ action, 1, 1, revision, kv_page_slice(items) });
     kv_page_clear(items);
     return command;
 }
@@ -105,12 +105,12 @@ TEST(a_command_needs_exactly_its_charge)
     expect_predicted_charge(put("a", "1"));
     expect_predicted_charge(grant(7));
     expect_predicted_charge(batch_of(ops, 3));
-    expect_predicted_charge(command_encode_role(&(struct auth_role) { .name = slice_text("r") }));
+    expect_predicted_charge(command_encode_role(&(struct auth_role){ .name = slice_text("r") }));
     expect(command_encode_delete_role(slice_text("r")), OK);
     machine_fini(&m);
     machine_init(&m); /* after the first role, each entry changes the digest */
     expect_predicted_charge(
-        command_encode_edit(&(struct auth_edit) { EDIT_ADD_ROLE, .role = slice_text("s") }));
+        command_encode_edit(&(struct auth_edit){ EDIT_ADD_ROLE, .role = slice_text("s") }));
     machine_fini(&m);
 }
 
@@ -134,7 +134,7 @@ TEST(a_step_of_an_import_needs_exactly_its_charge)
     kv_page_add(&items, &item);
     expect_predicted_charge(import(IMPORT_APPEND, 5, &items));
     for (uint64_t id = 1; id <= 2; id++)
-        import_add_lease(&items, &(struct lease_info) { .id = id, .ttl_ms = 60000 });
+        import_add_lease(&items, &(struct lease_info){ .id = id, .ttl_ms = 60000 });
     expect_predicted_charge(import(IMPORT_SET_LEASES, 0, &items));
     machine_fini(&m);
 }
@@ -227,7 +227,9 @@ static const struct command_result *store_result(const char *idempotency_key, si
     static char value[RESULTS_ALWAYS_STORED];
     struct state_account before = statemachine_account(m.sm);
     expect(command_encode_limits(CHARGE_LIMIT_UNSET, 0), OK);
-    expect(program_of((struct kv_op){ KV_SET, .key = slice_text("large"), .value = { value, size } }), OK);
+    expect(
+        program_of((struct kv_op){ KV_SET, .key = slice_text("large"), .value = { value, size } }),
+        OK);
     expect(command_encode_limits(before.charge_limit, 0), OK);
     return machine_apply(&m, keyed(idempotency_key, program_of(op_get("large"))));
 }
@@ -267,10 +269,14 @@ TEST(results_of_deletes_have_a_larger_overdraft_than_others)
     expect_overdraft(keyed("nothing", program_of(op_delete("absent"))), RESULT_OVERDRAFT, OK);
     expect_overdraft(keyed("failure", program_of(if_exists(op_delete("absent")))), RESULT_OVERDRAFT,
                      ERR_CONDITION_FAILED);
-    expect_overdraft(keyed("one", program_of(op_delete("k0000000"))), DELETE_OVERDRAFT + result_reserve(), OK);
-    expect_overdraft(keyed("long", batch_of(deletes, 100)), DELETE_OVERDRAFT + result_reserve(), OK);
-    expect_overdraft(keyed("lease", command_encode_end_lease(7)), DELETE_OVERDRAFT + result_reserve(), OK);
-    expect_overdraft(keyed("prefix", program_of(op_delete_prefix("k"))), DELETE_OVERDRAFT + result_reserve(), OK);
+    expect_overdraft(keyed("one", program_of(op_delete("k0000000"))),
+                     DELETE_OVERDRAFT + result_reserve(), OK);
+    expect_overdraft(keyed("long", batch_of(deletes, 100)), DELETE_OVERDRAFT + result_reserve(),
+                     OK);
+    expect_overdraft(keyed("lease", command_encode_end_lease(7)),
+                     DELETE_OVERDRAFT + result_reserve(), OK);
+    expect_overdraft(keyed("prefix", program_of(op_delete_prefix("k"))),
+                     DELETE_OVERDRAFT + result_reserve(), OK);
 
     leave_room(0);
     expect(keyed("put", put("a", "1")), ERR_NO_SPACE);
@@ -306,13 +312,15 @@ TEST(the_reserve_for_results_grows_with_the_keys_up_to_a_limit)
 
 TEST(a_claim_may_exceed_the_quota_and_the_charge_limit_a_little)
 {
-    const struct kv_op claim = { KV_POP, SCOPE_PREFIX, .key = slice_text("j"), .to = slice_text("c"), .lease = 7 };
+    const struct kv_op claim = { KV_POP, SCOPE_PREFIX, .key = slice_text("j"),
+                                 .to = slice_text("c"), .lease = 7 };
     machine_init(&m);
     set_many(&m, "j", 5000);
     for (int i = 0; i < 8; i++) /* so that the charge limit can be set far enough below the total */
         store_result("first", RESULTS_ALWAYS_STORED);
     expect(grant(7), OK);
-    uint64_t data = statemachine_account(m.sm).data_bytes, claim_bytes = KEY_OVERHEAD + strlen("c0000000");
+    uint64_t data = statemachine_account(m.sm).data_bytes,
+             claim_bytes = KEY_OVERHEAD + strlen("c0000000");
     set_quota(data + claim_bytes - CLAIM_OVERDRAFT - 1);
     expect(program_of(claim), ERR_NO_SPACE);
     set_quota(data + claim_bytes - CLAIM_OVERDRAFT);
@@ -338,7 +346,8 @@ static uint64_t expected_charge_of(const struct kv_op *ops, uint32_t n)
 TEST(a_transaction_that_may_only_delete_is_expected_to_need_no_space)
 {
     struct kv_op txn[] = {
-        { KV_GUARD, .key = slice_text("a"), .aspect = ASPECT_VERSION, .relation = RELATION_GT, .skip = 2 },
+        { KV_GUARD, .key = slice_text("a"), .aspect = ASPECT_VERSION, .relation = RELATION_GT,
+          .skip = 2 },
         op_delete("a"),
         { KV_SKIP, .skip = 1 },
         op_set("a", "1"),
@@ -350,7 +359,8 @@ TEST(a_transaction_that_may_only_delete_is_expected_to_need_no_space)
     ck_assert_uint_eq(expected_charge_of(txn, 4), 0);
     txn[3] = op_get("a");
     ck_assert_uint_gt(expected_charge_of(txn, 4), 0);
-    ck_assert_uint_gt(expected_charge_of((struct kv_op[]){ op_delete("a"), op_set("b", "1") }, 2), 0);
+    ck_assert_uint_gt(expected_charge_of((struct kv_op[]){ op_delete("a"), op_set("b", "1") }, 2),
+                      0);
     machine_fini(&m);
 }
 
@@ -386,7 +396,7 @@ TEST(a_refusal_is_the_same_after_a_crash_at_any_point)
         };
         for (int i = 0; i < steps && !done; i++)
             ck_assert_int_eq(
-                statemachine_apply_part(m.sm, &entry, &(uint64_t) { 1 }, &m.result, &done), OK);
+                statemachine_apply_part(m.sm, &entry, &(uint64_t){ 1 }, &m.result, &done), OK);
         machine_flush(&m);
         machine_crash(&m, 0);
         if (!done)

@@ -9,7 +9,7 @@
 
 enum {
     MANY = 300 * 1000,
-    CHAIN_ROWS_MAX = 80,  /* to find any version of a key */
+    CHAIN_ROWS_MAX = 80, /* to find any version of a key */
     CHAIN_WORK_MAX = 2000,
 };
 
@@ -191,7 +191,8 @@ TEST(a_run_of_unflushed_deletes_is_walked_once_and_hides_no_new_key)
         sprintf(key, "k%07d", put);
         if (round % 3 == 0)
             revisions[put] = set(&m, key, "1")->revision;
-        if (round % 3 == 1 && next_random(&random) % 16 != 0 && apply_one(&m, op_delete(key))->err == OK)
+        if (round % 3 == 1 && next_random(&random) % 16 != 0 &&
+            apply_one(&m, op_delete(key))->err == OK)
             revisions[put] = 0;
         int from = (int)(next_random(&random) % KEYS), head = from;
         while (head < KEYS && revisions[head] == 0)
@@ -239,8 +240,8 @@ TEST(a_slice_of_work_passes_few_long_keys)
         snprintf(key, sizeof key, "%-*d", KEY_SIZE_MAX, i);
         set(&m, key, "1");
     }
-    struct cost cost = list_cost(&m, statemachine_revision(m.sm),
-                                 (struct list_query){ .count_only = true });
+    struct cost cost =
+        list_cost(&m, statemachine_revision(m.sm), (struct list_query){ .count_only = true });
     ck_assert_uint_eq(cost.n, KEYS);
     ck_assert_uint_gt(cost.work, 3 * WORK_SLICE);
     machine_fini(&m);
@@ -413,13 +414,16 @@ TEST(waiting_for_the_disk_ends_a_slice)
 
     struct list_result count = { 0 }, list = { 0 };
     EXPECT_EQ(statemachine_list(m.sm, latest_view(&m), &(struct list_query){ .count_only = true },
-                                &count, cold_slice()), OK);
-    EXPECT_EQ(statemachine_list(m.sm, latest_view(&m), &(struct list_query){ 0 }, &list,
-                                cold_slice()), OK);
+                                &count, cold_slice()),
+              OK);
+    EXPECT_EQ(
+        statemachine_list(m.sm, latest_view(&m), &(struct list_query){ 0 }, &list, cold_slice()),
+        OK);
     struct changes_query query = { .bytes_max = SIZE_MAX, .revision_bytes_max = SIZE_MAX };
     struct kv_page changes = { 0 };
-    EXPECT_EQ(statemachine_changes(m.sm, &query, &(struct kv_position){ 600, 0 }, &changes,
-                                   cold_slice()), OK);
+    EXPECT_EQ(
+        statemachine_changes(m.sm, &query, &(struct kv_position){ 600, 0 }, &changes, cold_slice()),
+        OK);
     statemachine_begin_sweep(m.sm, 500);
     EXPECT_EQ(statemachine_sweep(m.sm, cold_slice()), OK);
 

@@ -51,7 +51,7 @@ TEST(the_compaction_revision_affects_the_state_digest_and_the_sweep_does_not)
 TEST(one_changed_byte_changes_the_state_digest)
 {
     const struct kv_op ops[] = { op_set("a", "1"), op_set("a", "2"), op_set("b", "1"),
-                                 op_set("aa", ""), op_set("a", ""), op_delete("a") };
+                                 op_set("aa", ""), op_set("a", ""),  op_delete("a") };
     enum { N = sizeof ops / sizeof ops[0] };
     uint64_t digests[N];
     for (int i = 0; i < N; i++) {
@@ -230,7 +230,8 @@ static uint64_t digest_with(struct machine *m, enum state_table table, struct sl
     struct statemachine *sm;
     struct slice found;
     ck_assert_int_eq(m->store->ops->read_begin(m->store), OK);
-    struct blob *old = m->store->ops->get(m->store, table, key, &found) == OK ? blob_copy(found) : NULL;
+    struct blob *old =
+        m->store->ops->get(m->store, table, key, &found) == OK ? blob_copy(found) : NULL;
     m->store->ops->read_end(m->store);
     if (row.data != NULL)
         memory_table_set(m->disk, table, key, row);
@@ -278,8 +279,9 @@ static void free_rows(struct row_copy *rows, size_t n)
 static void expect_refused(struct machine *m, enum state_table table, struct slice key,
                            struct slice row, struct kv_position at)
 {
-    ck_assert_msg(digest_with(m, table, key, row) == 0, "a forged link to (%u, %u) in table %d passes",
-                  (unsigned)at.revision, at.sub, table);
+    ck_assert_msg(digest_with(m, table, key, row) == 0,
+                  "a forged link to (%u, %u) in table %d passes", (unsigned)at.revision, at.sub,
+                  table);
 }
 
 /* Points each link that a read may follow at each other change, or at nothing. */
@@ -292,11 +294,13 @@ static void forge_links(struct machine *m)
     machine_flush(m);
     size_t n = copy_rows(m, TABLE_REVISIONS, rows);
     for (size_t i = 0; i < n; i++)
-        ck_assert(change_row_decode(blob_slice(rows[i].key), blob_slice(rows[i].value), &changes[i]));
+        ck_assert(
+            change_row_decode(blob_slice(rows[i].key), blob_slice(rows[i].value), &changes[i]));
     for (size_t i = 0; i < n; i++) {
         const struct change_row *change = &changes[i];
         struct slice key = blob_slice(rows[i].key);
-        ck_assert_uint_eq(digest_with(m, TABLE_REVISIONS, key, blob_slice(rows[i].value)), digest_of(m));
+        ck_assert_uint_eq(digest_with(m, TABLE_REVISIONS, key, blob_slice(rows[i].value)),
+                          digest_of(m));
         if (change->at.revision <= horizon)
             continue;
         for (size_t k = 0; k < 2 * (n + 1); k++) {
@@ -309,12 +313,15 @@ static void forge_links(struct machine *m)
                                change->previous.revision <= horizon;
             change_row_encode(&forged, buf);
             if (forged.replaces != change->replaces || !(is_same || both_absent))
-                expect_refused(m, TABLE_REVISIONS, key, slice_of(buf, change_row_size(&forged)), forged.previous);
+                expect_refused(m, TABLE_REVISIONS, key, slice_of(buf, change_row_size(&forged)),
+                               forged.previous);
         }
         expect_refused(m, TABLE_VERSIONS, version_key(change->key, change->at, buf),
-                       change_row_is_indexed(change) ? slice_of(NULL, 0) : slice_text(""), change->at);
+                       change_row_is_indexed(change) ? slice_of(NULL, 0) : slice_text(""),
+                       change->at);
         if (i + 1 < n) /* the last change is a delete */
-            expect_refused(m, TABLE_DELETED, change->key, position_encode(change->at, position), change->at);
+            expect_refused(m, TABLE_DELETED, change->key, position_encode(change->at, position),
+                           change->at);
         else
             expect_refused(m, TABLE_DELETED, change->key, slice_of(NULL, 0), change->at);
     }
@@ -323,9 +330,10 @@ static void forge_links(struct machine *m)
 
 TEST(a_full_scan_detects_each_forged_link)
 {
-    const struct kv_op ops[] = { op_set("a", "1"), op_set("b", "1"), op_set("a", "2"), op_delete("b"),
-                                 op_set("a", "3"), op_set("b", "2"), op_set("a", "4"), op_delete("a"),
-                                 op_set("a", "5"), op_set("a", "6"), op_set("b", "3"), op_delete("b") };
+    const struct kv_op ops[] = { op_set("a", "1"), op_set("b", "1"), op_set("a", "2"),
+                                 op_delete("b"),   op_set("a", "3"), op_set("b", "2"),
+                                 op_set("a", "4"), op_delete("a"),   op_set("a", "5"),
+                                 op_set("a", "6"), op_set("b", "3"), op_delete("b") };
     struct machine m;
     machine_init(&m);
     for (size_t i = 0; i < sizeof ops / sizeof ops[0]; i++)
@@ -344,11 +352,13 @@ TEST(a_full_scan_detects_each_forged_link)
 
 static void apply_configuration(struct machine *m, uint32_t n_members)
 {
-    struct configuration c = { .members = { .n = n_members, .version = CLUSTER_VERSION_FIRST }, .raft_addr = { "h:1", "h:2" } };
+    struct configuration c = { .members = { .n = n_members, .version = CLUSTER_VERSION_FIRST },
+                               .raft_addr = { "h:1", "h:2" } };
     for (uint32_t i = 0; i < n_members; i++)
         c.members.at[i] = (struct raft_member){ .id = 1 + i, .voter = true, .incarnation = 9 };
     struct blob *payload = configuration_encode(&c);
-    struct record entry = { statemachine_applied(m->sm) + 1, 1, RAFT_MEMBERS, .payload = blob_slice(payload) };
+    struct record entry = { statemachine_applied(m->sm) + 1, 1, RAFT_MEMBERS,
+                            .payload = blob_slice(payload) };
     if (n_members == 2)
         statemachine_bootstrap(m->sm, &c);
     ck_assert_int_eq(statemachine_apply(m->sm, &entry, &m->result), OK);
@@ -360,11 +370,14 @@ static void apply_each_type_of_command(struct machine *m)
 {
     const struct member_info member = { 1, slice_text("n"), slice_text("h:1"), slice_text("h:2") };
     static const struct auth_role role = { .name = { "r", 1 } };
-    const struct auth_token token = { .id = 1, .name = slice_text("t"), .digest = { 1 }, .n_roles = 1, .roles = { role.name } };
+    const struct auth_token token = {
+        .id = 1, .name = slice_text("t"), .digest = { 1 }, .n_roles = 1, .roles = { role.name }
+    };
     struct blob *commands[] = {
         command_encode_announce(&member),
         command_encode_jump(5),
-        command_encode_import(&(struct import_step){ IMPORT_BEGIN, 1, 1, IMPORT_REVISION_MAX, { NULL, 0 } }),
+        command_encode_import(
+            &(struct import_step){ IMPORT_BEGIN, 1, 1, IMPORT_REVISION_MAX, { NULL, 0 } }),
         command_encode_import(&(struct import_step){ IMPORT_CLEAR, 1, 0, 0, { NULL, 0 } }),
         command_encode_role(&role),
         command_encode_token(&token),
@@ -385,9 +398,12 @@ static void apply_each_type_of_command(struct machine *m)
     enum { N = sizeof commands / sizeof commands[0] };
     bool applied[256] = { [COMMAND_HEADER] = true, [COMMAND_KEEP_LEASE] = true };
     for (size_t i = 0; i < N; i++) {
-        const struct import_step finish = { IMPORT_FINISH, 1, 0, statemachine_revision(m->sm), { NULL, 0 } };
+        const struct import_step finish = {
+            IMPORT_FINISH, 1, 0, statemachine_revision(m->sm), { NULL, 0 }
+        };
         if (commands[i] == NULL)
-            commands[i] = i + 1 < N ? command_encode_import(&finish) : command_encode_compact(finish.revision);
+            commands[i] = i + 1 < N ? command_encode_import(&finish)
+                                    : command_encode_compact(finish.revision);
         applied[commands[i]->data[0]] = true;
         ck_assert_msg(machine_apply(m, commands[i])->err == OK, "command %zu failed", i);
     }
@@ -398,9 +414,15 @@ static void apply_each_type_of_command(struct machine *m)
 static bool is_left_out(struct slice name)
 {
     static const char *const names[] = {
-        "applied_index", "applied_term", /* they say which digests to compare */
-        "format", "incarnation", "cluster", "horizon", "swept", /* local */
-        "initial_configuration", "removed", /* no entry reads them, and they depend on a node's start */
+        "applied_index",
+        "applied_term", /* they say which digests to compare */
+        "format",
+        "incarnation",
+        "cluster",
+        "horizon",
+        "swept", /* local */
+        "initial_configuration",
+        "removed", /* no entry reads them, and they depend on a node's start */
     };
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
         if (slice_equal(name, slice_text(names[i])))
@@ -451,10 +473,17 @@ TEST(a_store_without_a_state_digest_is_corrupt)
 
 TEST(invalid_state_digest_rows_are_refused_at_start)
 {
-    static const struct { const char *key, *value; } cases[] = {
-        { "digest", "" }, { "digest", "12" }, { "digest", "000000000000000g" },
-        { "digest", "00000000000000000" }, { "divergence", "" }, { "divergence", "differs" },
-        { "divergence", "differs x" }, { "divergence", "perhaps 7" },
+    static const struct {
+        const char *key, *value;
+    } cases[] = {
+        { "digest", "" },
+        { "digest", "12" },
+        { "digest", "000000000000000g" },
+        { "digest", "00000000000000000" },
+        { "divergence", "" },
+        { "divergence", "differs" },
+        { "divergence", "differs x" },
+        { "divergence", "perhaps 7" },
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct machine m;
@@ -462,8 +491,7 @@ TEST(invalid_state_digest_rows_are_refused_at_start)
         machine_init(&m);
         set(&m, "a", "1");
         machine_flush(&m);
-        write_behind_its_back(&m, TABLE_META, cases[i].key, cases[i].value,
-                              strlen(cases[i].value));
+        write_behind_its_back(&m, TABLE_META, cases[i].key, cases[i].value, strlen(cases[i].value));
         ck_assert_msg(statemachine_new(m.store, &sm) == ERR_CORRUPT, "%s=%s", cases[i].key,
                       cases[i].value);
         machine_fini(&m);

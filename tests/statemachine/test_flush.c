@@ -171,7 +171,8 @@ static enum err list_error(struct statemachine *sm, struct list_query query)
 
 static enum err changes_error(struct statemachine *sm)
 {
-    struct changes_query query = { .previous_from = 1, .bytes_max = SIZE_MAX,
+    struct changes_query query = { .previous_from = 1,
+                                   .bytes_max = SIZE_MAX,
                                    .revision_bytes_max = SIZE_MAX };
     struct kv_position at = { statemachine_horizon(sm) + 1, 0 };
     struct kv_page page = { 0 };
@@ -255,18 +256,20 @@ static enum err boot_error(struct machine *m)
 
 TEST(invalid_meta_rows_are_refused_at_start)
 {
-    static const struct { const char *key, *value; } cases[] = {
-        { "applied_index", "" },   { "applied_index", "12x" }, { "applied_term", "-1" },
-        { "revision", "0" },       { "revision", "007" },      { "keys", "18446744073709551616" },
-        { "keys", " 1" },          { "applied_index", NULL },  { "keys", NULL },
+    static const struct {
+        const char *key, *value;
+    } cases[] = {
+        { "applied_index", "" }, { "applied_index", "12x" }, { "applied_term", "-1" },
+        { "revision", "0" },     { "revision", "007" },      { "keys", "18446744073709551616" },
+        { "keys", " 1" },        { "applied_index", NULL },  { "keys", NULL },
     };
     struct machine m;
     machine_init(&m);
     set(&m, "a", "1");
     machine_flush(&m);
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct slice value = cases[i].value != NULL ? slice_text(cases[i].value)
-                                                    : slice_of(NULL, 0);
+        struct slice value =
+            cases[i].value != NULL ? slice_text(cases[i].value) : slice_of(NULL, 0);
         write_row(&m, TABLE_META, slice_text(cases[i].key), value);
         ck_assert_msg(boot_error(&m) == ERR_CORRUPT, "%s=%s", cases[i].key, cases[i].value);
         const char *right = strcmp(cases[i].key, "revision") == 0 ? "2" : "1";

@@ -16,7 +16,8 @@ static void print_version(const struct kv_item *item, char *text)
 static const char *changes_from(struct machine *m, uint64_t revision)
 {
     static char text[TEXT_MAX];
-    struct changes_query query = { .previous_from = 1, .bytes_max = SIZE_MAX,
+    struct changes_query query = { .previous_from = 1,
+                                   .bytes_max = SIZE_MAX,
                                    .revision_bytes_max = SIZE_MAX };
     struct kv_position at = { revision, 0 };
     struct kv_page page = { 0 };
@@ -149,7 +150,8 @@ static void overwrite_and_compact(struct machine *m, uint32_t keys, uint32_t rev
     uint64_t seed = 1;
     while (revisions-- > 0) {
         for (uint32_t i = 0; i < per_revision; i++) {
-            snprintf(names[i], sizeof names[i], "%u", (unsigned)(next_random(&seed) % keys) % 100000);
+            snprintf(names[i], sizeof names[i], "%u",
+                     (unsigned)(next_random(&seed) % keys) % 100000);
             ops[i] = op_set(names[i], "value");
         }
         apply_ops(m, ops, per_revision);
@@ -215,7 +217,8 @@ TEST(a_large_delete_keeps_its_values_and_adds_little_history)
     machine_flush(&m);
     ck_assert_uint_lt(statemachine_history_bytes(m.sm), KEYS * 200);
 
-    struct changes_query query = { .previous_from = 1, .bytes_max = WATCH_BYTES,
+    struct changes_query query = { .previous_from = 1,
+                                   .bytes_max = WATCH_BYTES,
                                    .revision_bytes_max = WATCH_REVISION_BYTES };
     struct kv_position at = kv_view_at(KEYS + 1);
     int deletes = 0;
@@ -238,7 +241,7 @@ TEST(a_large_delete_keeps_its_values_and_adds_little_history)
 
 static struct kv_op op_revert(const char *prefix, uint64_t to)
 {
-    return (struct kv_op) { KV_REVERT, SCOPE_PREFIX, slice_text(prefix), .as_of = to };
+    return (struct kv_op){ KV_REVERT, SCOPE_PREFIX, slice_text(prefix), .as_of = to };
 }
 
 static size_t most_unsaved;

@@ -10,14 +10,15 @@ enum { WINDOW_MS = 10 * 1000, HOUR_MS = 3600 * 1000, MIB = 1024 * 1024 };
 static struct blob *keyed(const char *key, const char *done, uint32_t window_ms, struct kv_op op)
 {
     struct blob *plain = batch_of(&op, 1);
-    struct idempotency idempotency = { slice_text(key), slice_text(done), checksum(0, blob_slice(plain)),
-                         window_ms };
+    struct idempotency idempotency = { slice_text(key), slice_text(done),
+                                       checksum(0, blob_slice(plain)), window_ms };
     struct blob *command = command_encode_idempotent(&idempotency, blob_slice(plain));
     blob_unref(plain);
     return command;
 }
 
-static const struct command_result *apply_keyed(struct machine *m, const char *key, const char *done)
+static const struct command_result *apply_keyed(struct machine *m, const char *key,
+                                                const char *done)
 {
     return machine_apply(m, keyed(key, done, HOUR_MS, op_set("a", "1")));
 }

@@ -10,17 +10,18 @@ static struct kv_page items;
 static void add(const char *key, uint64_t created, uint64_t modified, uint64_t version,
                 uint64_t lease)
 {
-    kv_page_add(&items, &(struct kv_item){ .key = slice_text(key), .revision = modified,
-                                           .create_revision = created, .version = version,
+    kv_page_add(&items, &(struct kv_item){ .key = slice_text(key),
+                                           .revision = modified,
+                                           .create_revision = created,
+                                           .version = version,
                                            .lease = lease });
 }
 
 static enum err step(struct machine *m, uint64_t session, enum import_action action,
                      uint64_t revision)
 {
-    struct blob *command =
-        command_encode_import(&(struct import_step){ action, session, 1, revision,
-                                                     kv_page_slice(&items) });
+    struct blob *command = command_encode_import(
+        &(struct import_step){ action, session, 1, revision, kv_page_slice(&items) });
     kv_page_clear(&items);
     return command != NULL ? machine_apply(m, command)->err : ERR_BAD_REQUEST;
 }
@@ -43,7 +44,7 @@ static void expect_history(struct machine *m, const char *expected)
     struct history_result result = { 0 };
     struct kv_change change;
     char text[200] = "", *end = text;
-    ck_assert_int_eq(statemachine_history(m->sm, &query, &result, &(uint64_t) { UINT64_MAX }), OK);
+    ck_assert_int_eq(statemachine_history(m->sm, &query, &result, &(uint64_t){ UINT64_MAX }), OK);
     for (size_t at = 0, i = 0; kv_page_next_change(&result.changes, &at, &change); i++)
         end += sprintf(end, "%.1s@%d%s ", (const char *)change.item.key.data,
                        (int)change.item.revision, result.times_ms[i] == 0 ? "?" : "");
@@ -77,7 +78,7 @@ static uint64_t import_twice(bool restarts)
     ck_assert_uint_eq(statemachine_oldest_changes(m.sm), 21);
     const struct changes_query all = { .bytes_max = 1000, .revision_bytes_max = 1000 };
     struct kv_position open_watch = { 20, 0 };
-    ck_assert_int_eq(statemachine_changes(m.sm, &all, &open_watch, &items, &(uint64_t) { 1000 }),
+    ck_assert_int_eq(statemachine_changes(m.sm, &all, &open_watch, &items, &(uint64_t){ 1000 }),
                      ERR_COMPACTED);
     expect_history(&m, "d@22 b@21 b@9? a@2? ");
     ck_assert_uint_eq(item_of(&m, "a").revision, 2);
@@ -156,7 +157,8 @@ TEST(each_state_of_an_import_passes_verification)
                 add(keys[next_random(&random) % 3], version > 0, at, version, 0);
             }
             if (dice < 6)
-                ck_assert_int_eq(step(&m, 1, dice < 3 ? IMPORT_APPEND : IMPORT_LOAD, now + (dice == 3)), OK);
+                ck_assert_int_eq(
+                    step(&m, 1, dice < 3 ? IMPORT_APPEND : IMPORT_LOAD, now + (dice == 3)), OK);
             else if (dice == 6)
                 machine_apply(&m, command_encode_compact(at));
             else if (dice == 7 && machine_apply(&m, NULL) != NULL)

@@ -1,5 +1,5 @@
-/* test_leases.c - leases as part of the replicated state: what is bound to them, what frees it, and that a
- * crash and a replay lead to the same. */
+/* test_leases.c - leases as part of the replicated state: what is bound to them, what frees it, and
+ * that a crash and a replay lead to the same. */
 #include "src/storage/memory/memory_disk.h"
 #include "statemachine_fixture.h"
 #include "tests/support/test.h"
@@ -93,7 +93,8 @@ TEST(a_plain_put_detaches_a_key_from_its_lease_and_an_increment_does_not)
     machine_fini(&m);
 }
 
-/* The end of its first time, proposed before the second PUT was applied, must not take the key away. */
+/* The end of its first time, proposed before the second PUT was applied, must not take the key
+ * away. */
 TEST(each_put_with_a_ttl_creates_a_new_lease)
 {
     struct machine m;
@@ -149,7 +150,8 @@ TEST(a_new_lease_is_timed_only_after_its_grant)
     ck_assert_uint_eq(statemachine_lease(m.sm, 7)->silent_since_ms, 100);
     ck_assert_uint_eq(statemachine_lease(m.sm, 8)->silent_since_ms, 300);
     machine_apply(&m, command_encode_jump(0)); /* the lost cluster may have renewed them */
-    ck_assert_uint_eq(statemachine_silent_ttl_ms(m.sm, statemachine_applied_term(m.sm)), UINT64_MAX);
+    ck_assert_uint_eq(statemachine_silent_ttl_ms(m.sm, statemachine_applied_term(m.sm)),
+                      UINT64_MAX);
     expect_verified(&m);
     machine_fini(&m);
 }
@@ -160,7 +162,8 @@ TEST(a_failed_transaction_attaches_and_detaches_no_key)
     machine_init(&m);
     grant(&m, 7);
     attach(&m, "a", 7, 0);
-    const struct kv_op ops[] = { bound(op_set("new", "1"), 7, 0), op_delete("a"), bound(op_set("t", "1"), 31, 5000),
+    const struct kv_op ops[] = { bound(op_set("new", "1"), 7, 0), op_delete("a"),
+                                 bound(op_set("t", "1"), 31, 5000),
                                  bound(op_set("x", "1"), 99, 0) };
     uint64_t digest = statemachine_digest(m.sm);
     ck_assert_int_eq(run(&m, ops, 4), ERR_NO_LEASE);
@@ -272,9 +275,14 @@ TEST(inconsistent_lease_rows_cause_no_crash)
 /* The token `id` may write what begins with `prefix`. */
 static void make_token(struct machine *m, uint64_t id, const char *name, const char *prefix)
 {
-    struct auth_role role = { .name = slice_text(name), .n = 1,
-                              .permissions = { { .scope = GRANT_PREFIX, .access = ACCESS_WRITE, .key = slice_text(prefix) } } };
-    struct auth_token token = { .id = id, .name = slice_text(name), .n_roles = 1, .roles = { slice_text(name) } };
+    struct auth_role role = { .name = slice_text(name),
+                              .n = 1,
+                              .permissions = { { .scope = GRANT_PREFIX,
+                                                 .access = ACCESS_WRITE,
+                                                 .key = slice_text(prefix) } } };
+    struct auth_token token = {
+        .id = id, .name = slice_text(name), .n_roles = 1, .roles = { slice_text(name) }
+    };
     memset(token.digest, 7, sizeof token.digest);
     ck_assert_int_eq(machine_apply(m, command_encode_role(&role))->err, OK);
     ck_assert_int_eq(machine_apply(m, command_encode_token(&token))->err, OK);
@@ -318,7 +326,8 @@ TEST(a_lease_is_used_with_write_access_to_all_its_keys)
     machine_fini(&m);
 }
 
-/* Every set of these keys against a role with gaps, while the keys move from memory to the store. */
+/* Every set of these keys against a role with gaps, while the keys move from memory to the store.
+ */
 TEST(a_lease_is_authorized_exactly_as_its_keys_are)
 {
     static char longest[KEY_SIZE_MAX + 1], next[KEY_SIZE_MAX + 1];
@@ -327,16 +336,18 @@ TEST(a_lease_is_authorized_exactly_as_its_keys_are)
     next[KEY_SIZE_MAX - 1] = 'm';
     const char *const keys[] = { "b/1", "b/2", "d", longest, "z", "a", "b0", "d1", next };
     enum { ALLOWED = 5, KEYS = sizeof keys / sizeof keys[0] };
-    const struct auth_role role = { slice_text("gaps"), 4, {
-        { GRANT_PREFIX, ACCESS_WRITE, .key = slice_text("b/") },
-        { GRANT_KEY, ACCESS_WRITE, .key = slice_text("d") },
-        { GRANT_KEY, ACCESS_WRITE, .key = slice_text(longest) },
-        { GRANT_RANGE, ACCESS_WRITE, .key = slice_text("x") } } };
+    const struct auth_role role = { slice_text("gaps"),
+                                    4,
+                                    { { GRANT_PREFIX, ACCESS_WRITE, .key = slice_text("b/") },
+                                      { GRANT_KEY, ACCESS_WRITE, .key = slice_text("d") },
+                                      { GRANT_KEY, ACCESS_WRITE, .key = slice_text(longest) },
+                                      { GRANT_RANGE, ACCESS_WRITE, .key = slice_text("x") } } };
     struct machine m;
     machine_init(&m);
     make_token(&m, 1, "gaps", "");
     ck_assert_int_eq(machine_apply(&m, command_encode_role(&role))->err, OK);
-    ck_assert_int_eq(as(&m, 1, command_encode_lease(&(struct lease_info){ .id = 7, .ttl_ms = 5000 })), OK);
+    ck_assert_int_eq(
+        as(&m, 1, command_encode_lease(&(struct lease_info){ .id = 7, .ttl_ms = 5000 })), OK);
     for (unsigned step = 1, chosen = 0; step < 1u << KEYS; step++) { /* a Gray code */
         unsigned i = (unsigned)__builtin_ctz(step);
         uint64_t work = 0;
@@ -358,12 +369,14 @@ TEST(authorizing_a_lease_costs_no_more_with_more_keys)
     char key[16];
     machine_init(&m);
     make_token(&m, 1, "one", "one/");
-    ck_assert_int_eq(as(&m, 1, command_encode_lease(&(struct lease_info){ .id = 7, .ttl_ms = 5000 })), OK);
+    ck_assert_int_eq(
+        as(&m, 1, command_encode_lease(&(struct lease_info){ .id = 7, .ttl_ms = 5000 })), OK);
     for (int i = 0; i < 500; i++) {
         snprintf(key, sizeof key, "one/%d", i);
         ck_assert_int_eq(bind_as(&m, 1, key), OK);
         if (i == 0 || i == 499)
-            ck_assert_int_eq(statemachine_authorize_lease(m.sm, 7, 1, ACCESS_READ, &work[i > 0]), OK);
+            ck_assert_int_eq(statemachine_authorize_lease(m.sm, 7, 1, ACCESS_READ, &work[i > 0]),
+                             OK);
     }
     ck_assert_uint_eq(work[0], work[1]);
     machine_fini(&m);

@@ -69,13 +69,11 @@ static void expect_spread(struct machine *m)
 {
     struct list_query all = { .limit = 100 };
     struct page page = list(m, all);
-    ck_assert_str_eq(page.text,
-                     "a=store b=sealed c=open e=open f=sealed g=store i=open");
+    ck_assert_str_eq(page.text, "a=store b=sealed c=open e=open f=sealed g=store i=open");
     ck_assert_uint_eq(page.n, 7);
     ck_assert(!page.more);
     all.descending = true;
-    ck_assert_str_eq(list(m, all).text,
-                     "i=open g=store f=sealed e=open c=open b=sealed a=store");
+    ck_assert_str_eq(list(m, all).text, "i=open g=store f=sealed e=open c=open b=sealed a=store");
     all.count_only = true;
     page = list(m, all);
     ck_assert_uint_eq(page.n, 7);
@@ -149,8 +147,8 @@ TEST(pages_continue_after_the_cursor)
     expect(&m, query, "e f g", true);
     query = (struct list_query){ .start = slice_text("c"), .after = slice_text("a") };
     expect(&m, query, "c e f g i", false);
-    query = (struct list_query){ .end = slice_text("c"), .after = slice_text("z"),
-                                 .descending = true };
+    query =
+        (struct list_query){ .end = slice_text("c"), .after = slice_text("z"), .descending = true };
     expect(&m, query, "b a", false);
     machine_fini(&m);
 }
@@ -177,8 +175,8 @@ TEST(the_more_flag_is_exact)
 
 TEST(prefixes_bound_both_ends)
 {
-    static const char *const keys[] = { "a", "a/", "a/1", "a/2", "a0", "b", "\xff", "\xff\xff",
-                                        "\xff\xffz" };
+    static const char *const keys[] = { "a", "a/",   "a/1",      "a/2",      "a0",
+                                        "b", "\xff", "\xff\xff", "\xff\xffz" };
     struct machine m;
     machine_init(&m);
     for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
@@ -192,7 +190,8 @@ TEST(prefixes_bound_both_ends)
     expect(&m, query, "a/2 a/1 a/", false);
     query.after = slice_text("a/1");
     expect(&m, query, "a/", false);
-    query = (struct list_query){ .prefix = slice_text("a/"), .start = slice_text("a/1"),
+    query = (struct list_query){ .prefix = slice_text("a/"),
+                                 .start = slice_text("a/1"),
                                  .end = slice_text("a/2") };
     expect(&m, query, "a/1", false);
     query = (struct list_query){ .prefix = slice_text("a/"), .start = slice_text("a") };
@@ -241,9 +240,14 @@ TEST(a_page_is_bounded_in_bytes)
     enum { EXTRA = KV_ITEM_OVERHEAD + 1 };
     static char value[PAGE_BYTES_MAX];
     /* a, b and c fill a page to the last byte */
-    static const size_t sizes[] = { 400000, 400000, PAGE_BYTES_MAX - 800000 - 3 * EXTRA,
+    static const size_t sizes[] = { 400000, 400000,         PAGE_BYTES_MAX - 800000 - 3 * EXTRA,
                                     1,      PAGE_BYTES_MAX, 1 };
-    static const struct { const char *after; uint64_t n; bool more; size_t bytes; } pages[] = {
+    static const struct {
+        const char *after;
+        uint64_t n;
+        bool more;
+        size_t bytes;
+    } pages[] = {
         { "", 3, true, PAGE_BYTES_MAX },
         { "c", 1, true, EXTRA + 1 },              /* the next one would pass the bound */
         { "d", 1, true, EXTRA + PAGE_BYTES_MAX }, /* larger than a page: alone */
@@ -253,7 +257,8 @@ TEST(a_page_is_bounded_in_bytes)
     struct machine m;
     machine_init(&m);
     for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++, key[0]++)
-        apply_one(&m, (struct kv_op){ .type = KV_SET, .key = slice_text(key),
+        apply_one(&m, (struct kv_op){ .type = KV_SET,
+                                      .key = slice_text(key),
                                       .value = slice_of(value, sizes[i]) });
     for (size_t i = 0; i < sizeof pages / sizeof pages[0]; i++) {
         struct list_query query = { .limit = 100, .after = slice_text(pages[i].after) };

@@ -7,9 +7,11 @@
 
 static struct configuration simple(const raft_id *voters, uint32_t n)
 {
-    struct configuration configuration = { .members = { .n = n, .version = CLUSTER_VERSION_FIRST } };
+    struct configuration configuration = { .members = { .n = n,
+                                                        .version = CLUSTER_VERSION_FIRST } };
     for (uint32_t i = 0; i < n; i++) {
-        configuration.members.at[i] = (struct raft_member){ .id = voters[i], .voter = true, .incarnation = 9 };
+        configuration.members.at[i] =
+            (struct raft_member){ .id = voters[i], .voter = true, .incarnation = 9 };
         snprintf(configuration.raft_addr[i], sizeof configuration.raft_addr[i], "host%u:9001",
                  (unsigned)voters[i]);
     }
@@ -83,7 +85,8 @@ TEST(every_part_of_a_configuration_survives)
     struct configuration joint = simple((raft_id[]){ 1, 2, 3, UINT64_MAX }, 4);
     joint.members.joint = true;
     joint.members.at[0].old_voter = true;
-    joint.members.at[1] = (struct raft_member){ .id = 2, .old_voter = true, .leaving = true, .incarnation = 9 };
+    joint.members.at[1] =
+        (struct raft_member){ .id = 2, .old_voter = true, .leaving = true, .incarnation = 9 };
     joint.members.at[3].voter = false;
     joint.stays[3] = true;
     joint.replaces[3] = 2;
@@ -97,10 +100,14 @@ TEST(every_part_of_a_configuration_survives)
 TEST(the_largest_configuration_survives)
 {
     struct machine m;
-    struct configuration large = { .members = { .n = MEMBERS_MAX, .joint = true, .version = CLUSTER_VERSION_FIRST } };
+    struct configuration large = {
+        .members = { .n = MEMBERS_MAX, .joint = true, .version = CLUSTER_VERSION_FIRST }
+    };
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
-        large.members.at[i] = (struct raft_member){ .id = UINT64_MAX - i, .voter = i < VOTERS_MAX,
-                                                    .old_voter = i < VOTERS_MAX, .incarnation = UINT64_MAX };
+        large.members.at[i] = (struct raft_member){ .id = UINT64_MAX - i,
+                                                    .voter = i < VOTERS_MAX,
+                                                    .old_voter = i < VOTERS_MAX,
+                                                    .incarnation = UINT64_MAX };
         memset(large.raft_addr[i], 'a', ADDRESS_MAX);
         memcpy(large.raft_addr[i] + ADDRESS_MAX - 2, ":1", 2);
         large.stays[i] = i >= VOTERS_MAX;

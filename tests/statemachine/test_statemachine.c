@@ -59,7 +59,8 @@ TEST(versions_count_puts_and_reset_after_a_delete)
     const struct kv_result *one = set(&m, "a", "1")->results;
     ck_assert(one->created && one->version == 1 && one->create_revision == 2 && one->revision == 2);
     one = set(&m, "a", "2")->results;
-    ck_assert(!one->created && one->version == 2 && one->create_revision == 2 && one->revision == 3);
+    ck_assert(!one->created && one->version == 2 && one->create_revision == 2 &&
+              one->revision == 3);
     struct kv_op twice[] = { op_set("a", "3"), op_set("a", "4") };
     const struct command_result *result = apply_ops(&m, twice, 2);
     ck_assert_uint_eq(result->results[0].version, 3);
@@ -91,7 +92,8 @@ TEST(versions_continue_across_flush_and_restart)
     machine_flush(&m);
     machine_crash(&m, 0);
     const struct kv_result *one = set(&m, "a", "3")->results;
-    ck_assert(!one->created && one->version == 3 && one->create_revision == 2 && one->revision == 4);
+    ck_assert(!one->created && one->version == 3 && one->create_revision == 2 &&
+              one->revision == 4);
     machine_fini(&m);
 }
 
@@ -103,8 +105,14 @@ TEST(operations_see_earlier_operations_of_their_batch)
     machine_init(&m);
     set(&m, "a", "old");
     struct kv_op ops[] = {
-        op_get("a"), op_set("a", "new"), op_get("a"), if_revision(op_set("b", "x"), 0),
-        if_exists(op_delete("b")), op_get("b"), if_revision(op_set("a", "newer"), 3), op_delete("b"),
+        op_get("a"),
+        op_set("a", "new"),
+        op_get("a"),
+        if_revision(op_set("b", "x"), 0),
+        if_exists(op_delete("b")),
+        op_get("b"),
+        if_revision(op_set("a", "newer"), 3),
+        op_delete("b"),
     };
     const struct command_result *result = apply_ops(&m, ops, 8);
     ck_assert_int_eq(result->err, OK);
@@ -129,8 +137,8 @@ TEST(one_failed_condition_applies_nothing)
     set(&m, "b", "1");
     machine_flush(&m);
     set(&m, "c", "1");
-    struct kv_op ops[] = { op_set("a", "2"), op_delete("b"),          op_delete_prefix(""),
-                           op_set("d", "2"), if_revision(op_set("c", "2"), 9) };
+    struct kv_op ops[] = { op_set("a", "2"), op_delete("b"), op_delete_prefix(""), op_set("d", "2"),
+                           if_revision(op_set("c", "2"), 9) };
     const struct command_result *result = apply_ops(&m, ops, 5);
     ck_assert_int_eq(result->err, ERR_CONDITION_FAILED);
     ck_assert_uint_eq(result->failed_op, 4);
@@ -150,15 +158,15 @@ TEST(a_failed_condition_returns_the_current_revision)
     struct machine m;
     machine_init(&m);
     set(&m, "a", "1");
-    struct { struct kv_op op; bool holds; uint64_t revision; } cases[] = {
-        { if_revision(op_get("a"), 2), true, 0 },
-        { if_revision(op_get("a"), 1), false, 2 },
-        { if_revision(op_get("a"), 0), false, 2 },
-        { if_revision(op_delete("b"), 0), true, 0 },
-        { if_revision(op_delete("b"), 2), false, 0 },
-        { if_exists(op_get("a")), true, 0 },
-        { if_exists(op_delete("b")), false, 0 },
-        { if_exists(op_set("b", "1")), false, 0 },
+    struct {
+        struct kv_op op;
+        bool holds;
+        uint64_t revision;
+    } cases[] = {
+        { if_revision(op_get("a"), 2), true, 0 },     { if_revision(op_get("a"), 1), false, 2 },
+        { if_revision(op_get("a"), 0), false, 2 },    { if_revision(op_delete("b"), 0), true, 0 },
+        { if_revision(op_delete("b"), 2), false, 0 }, { if_exists(op_get("a")), true, 0 },
+        { if_exists(op_delete("b")), false, 0 },      { if_exists(op_set("b", "1")), false, 0 },
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         const struct command_result *result = apply_one(&m, cases[i].op);
@@ -294,7 +302,9 @@ TEST(keys_and_values_may_contain_any_bytes)
     for (size_t i = 0; i < sizeof key; i++)
         key[i] = (unsigned char)(255 - i % 256);
     struct kv_op ops[] = {
-        { .type = KV_SET, .key = slice_of(key, sizeof key), .value = slice_of(value, sizeof value) },
+        { .type = KV_SET,
+          .key = slice_of(key, sizeof key),
+          .value = slice_of(value, sizeof value) },
         { .type = KV_SET, .key = slice_of("\0", 1) },
         { .type = KV_GET, .key = slice_of("\0\0", 2) },
         { .type = KV_GET, .key = slice_of("\0", 1) },

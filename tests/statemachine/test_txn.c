@@ -1,4 +1,5 @@
-/* test_txn.c - transactions: comparisons with the state before, one of two branches, counters, lists. */
+/* test_txn.c - transactions: comparisons with the state before, one of two branches, counters,
+ * lists. */
 #include "statemachine_fixture.h"
 #include "tests/support/test.h"
 
@@ -7,15 +8,22 @@
 
 /* ---- short forms */
 
-static struct kv_op compare(const char *key, enum kv_aspect aspect, enum kv_relation relation, uint64_t number)
+static struct kv_op compare(const char *key, enum kv_aspect aspect, enum kv_relation relation,
+                            uint64_t number)
 {
-    return (struct kv_op){ .type = KV_GUARD, .key = slice_text(key), .aspect = aspect, .relation = relation,
+    return (struct kv_op){ .type = KV_GUARD,
+                           .key = slice_text(key),
+                           .aspect = aspect,
+                           .relation = relation,
                            .number = number };
 }
 
 static struct kv_op compare_value(const char *key, enum kv_relation relation, const char *value)
 {
-    return (struct kv_op){ .type = KV_GUARD, .key = slice_text(key), .aspect = ASPECT_VALUE, .relation = relation,
+    return (struct kv_op){ .type = KV_GUARD,
+                           .key = slice_text(key),
+                           .aspect = ASPECT_VALUE,
+                           .relation = relation,
                            .value = slice_text(value) };
 }
 
@@ -43,8 +51,8 @@ static struct blob *txn_of(const struct kv_op *ops, uint32_t n_if, uint32_t n_th
     return command;
 }
 
-static const struct command_result *apply_txn(struct machine *m, const struct kv_op *ops, uint32_t n_if,
-                                              uint32_t n_then, uint32_t n_else)
+static const struct command_result *apply_txn(struct machine *m, const struct kv_op *ops,
+                                              uint32_t n_if, uint32_t n_then, uint32_t n_else)
 {
     return machine_apply(m, txn_of(ops, n_if, n_then, n_else));
 }
@@ -132,9 +140,13 @@ TEST(one_branch_is_applied_and_only_that)
 {
     struct machine m;
     machine_init(&m);
-    const struct kv_op ops[] = { compare("lock", ASPECT_EXISTS, RELATION_EQ, 0), compare("other", ASPECT_VERSION, RELATION_EQ, 0),
-                                 op_set("lock", "me"), op_get("lock"),
-                                 op_get("lock"), op_set("missed", "1"), op_delete_prefix("x") };
+    const struct kv_op ops[] = { compare("lock", ASPECT_EXISTS, RELATION_EQ, 0),
+                                 compare("other", ASPECT_VERSION, RELATION_EQ, 0),
+                                 op_set("lock", "me"),
+                                 op_get("lock"),
+                                 op_get("lock"),
+                                 op_set("missed", "1"),
+                                 op_delete_prefix("x") };
     const struct command_result *result = apply_txn(&m, ops, 2, 2, 3);
     ck_assert(result->err == OK && !result->otherwise && result->n == 8 && result->revision == 2);
     ck_assert(result->results[0].holds && result->results[1].holds);
@@ -167,8 +179,9 @@ TEST(a_transaction_branch_does_not_see_the_other)
     machine_init(&m);
     set(&m, "a/1", "1");
     set(&m, "a/2", "2");
-    const struct kv_op ops[] = { compare("none", ASPECT_EXISTS, RELATION_EQ, 1), op_delete_prefix("a/"), op_set("b", "1"),
-                                 op_delete_prefix("a/"), op_delete_prefix("b") };
+    const struct kv_op ops[] = { compare("none", ASPECT_EXISTS, RELATION_EQ, 1),
+                                 op_delete_prefix("a/"), op_set("b", "1"), op_delete_prefix("a/"),
+                                 op_delete_prefix("b") };
     const struct command_result *result = apply_txn(&m, ops, 1, 2, 2);
     ck_assert(result->err == OK && result->otherwise);
     ck_assert_uint_eq(result->results[4].deleted, 2);
@@ -183,8 +196,8 @@ TEST(a_failure_undoes_the_branch)
     struct machine m;
     machine_init(&m);
     set(&m, "text", "abc");
-    const struct kv_op ops[] = { compare("text", ASPECT_EXISTS, RELATION_EQ, 1), op_set("a", "1"), op_add("n", 1),
-                                 op_add("text", 1) };
+    const struct kv_op ops[] = { compare("text", ASPECT_EXISTS, RELATION_EQ, 1), op_set("a", "1"),
+                                 op_add("n", 1), op_add("text", 1) };
     const struct command_result *result = apply_txn(&m, ops, 1, 3, 0);
     ck_assert_int_eq(result->err, ERR_NO_INTEGER);
     ck_assert_uint_eq(result->failed_op, 3);
@@ -208,7 +221,8 @@ TEST(add_increments_a_counter)
     struct machine m;
     machine_init(&m);
     ck_assert_int_eq(add(&m, "n", 5), OK);
-    ck_assert(m.result.results[0].created && slice_equal(m.result.results[0].value, slice_text("5")));
+    ck_assert(m.result.results[0].created &&
+              slice_equal(m.result.results[0].value, slice_text("5")));
     ck_assert_int_eq(add(&m, "n", -7), OK);
     ck_assert(!m.result.results[0].created && m.result.results[0].version == 2);
     ck_assert_str_eq(value_of(&m, "n"), "-2");
@@ -222,20 +236,36 @@ TEST(add_increments_a_counter)
     ck_assert_int_eq(add(&m, "n", 1), ERR_OUT_OF_RANGE);
     ck_assert_int_eq(add(&m, "n", 0), OK);
     const struct kv_op twice[] = { op_set("n", "1"), op_add("n", 1), op_add("n", 1), op_get("n") };
-    ck_assert(slice_equal(item_in(&apply_txn(&m, twice, 0, 4, 0)->results[3]).value, slice_text("3")));
+    ck_assert(
+        slice_equal(item_in(&apply_txn(&m, twice, 0, 4, 0)->results[3]).value, slice_text("3")));
     expect_verified(&m);
     machine_fini(&m);
 }
 
 TEST(add_refuses_values_that_are_not_integers)
 {
-    static const char *const texts[] = { "", "-", "x", "1 ", " 1", "+1", "1.0", "1e3", "01", "-0", "00", "0x1",
-                                         "9223372036854775808", "-9223372036854775809", "18446744073709551616", "1\n" };
+    static const char *const texts[] = { "",
+                                         "-",
+                                         "x",
+                                         "1 ",
+                                         " 1",
+                                         "+1",
+                                         "1.0",
+                                         "1e3",
+                                         "01",
+                                         "-0",
+                                         "00",
+                                         "0x1",
+                                         "9223372036854775808",
+                                         "-9223372036854775809",
+                                         "18446744073709551616",
+                                         "1\n" };
     struct machine m;
     machine_init(&m);
     for (unsigned i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         set(&m, "n", texts[i]);
-        ck_assert_msg(add(&m, "n", 1) == ERR_NO_INTEGER, "\"%s\" was taken for an integer", texts[i]);
+        ck_assert_msg(add(&m, "n", 1) == ERR_NO_INTEGER, "\"%s\" was taken for an integer",
+                      texts[i]);
         ck_assert_str_eq(value_of(&m, "n"), texts[i]);
     }
     set(&m, "n", "0");
@@ -273,8 +303,9 @@ TEST(lists_see_the_operations_before_them)
     machine_flush(&m);
     set(&m, "a/3", "3");
     set(&m, "b", "4");
-    const struct kv_op ops[] = { op_list("a/", 10), op_delete("a/2"),        op_set("a/0", "0"), op_list("a/", 3),
-                                 op_list("a/", 2),  op_delete_prefix("a/"), op_list("a/", 1),   op_list("", 1000) };
+    const struct kv_op ops[] = { op_list("a/", 10), op_delete("a/2"), op_set("a/0", "0"),
+                                 op_list("a/", 3),  op_list("a/", 2), op_delete_prefix("a/"),
+                                 op_list("a/", 1),  op_list("", 1000) };
     const struct command_result *result = apply_txn(&m, ops, 0, 8, 0);
     ck_assert_int_eq(result->err, OK);
     ck_assert_str_eq(keys_of(&result->results[0]), "a/1 a/2 a/3 ");
@@ -366,8 +397,9 @@ TEST(a_long_key_counts_as_many_compared_keys)
 
 /* ---- permissions: whatever a transaction names, whichever branch is applied */
 
-static const struct command_result *txn_as(struct machine *m, uint64_t token, const struct kv_op *ops, uint32_t n_if,
-                                           uint32_t n_then, uint32_t n_else)
+static const struct command_result *txn_as(struct machine *m, uint64_t token,
+                                           const struct kv_op *ops, uint32_t n_if, uint32_t n_then,
+                                           uint32_t n_else)
 {
     struct blob *txn = txn_of(ops, n_if, n_then, n_else),
                 *as = command_encode_as_user(token, 0, blob_slice(txn));
@@ -377,10 +409,17 @@ static const struct command_result *txn_as(struct machine *m, uint64_t token, co
 
 static void make_tokens(struct machine *m)
 {
-    struct auth_role role = { .name = slice_text("app"), .n = 2,
-                              .permissions = { { .scope = GRANT_PREFIX, .access = ACCESS_WRITE, .key = slice_text("app/") },
-                                               { .scope = GRANT_KEY, .access = ACCESS_READ, .key = slice_text("seen") } } };
-    struct auth_token token = { .id = 1, .name = slice_text("one"), .n_roles = 1, .roles = { slice_text("app") } };
+    struct auth_role role = {
+        .name = slice_text("app"),
+        .n = 2,
+        .permissions = { { .scope = GRANT_PREFIX,
+                           .access = ACCESS_WRITE,
+                           .key = slice_text("app/") },
+                         { .scope = GRANT_KEY, .access = ACCESS_READ, .key = slice_text("seen") } }
+    };
+    struct auth_token token = {
+        .id = 1, .name = slice_text("one"), .n_roles = 1, .roles = { slice_text("app") }
+    };
     memset(token.digest, 7, sizeof token.digest);
     ck_assert_int_eq(machine_apply(m, command_encode_role(&role))->err, OK);
     ck_assert_int_eq(machine_apply(m, command_encode_token(&token))->err, OK);
@@ -397,32 +436,45 @@ TEST(comparisons_and_both_branches_are_authorized)
     uint64_t revision = statemachine_revision(m.sm);
     const struct kv_op yes = compare("app/a", ASPECT_EXISTS, RELATION_EQ, 1);
     const struct kv_op no = compare("app/a", ASPECT_EXISTS, RELATION_EQ, 0);
-    const struct kv_op guesses[] = { compare_value("secret", RELATION_EQ, "42"), compare("secret", ASPECT_EXISTS, RELATION_EQ, 1),
+    const struct kv_op guesses[] = { compare_value("secret", RELATION_EQ, "42"),
+                                     compare("secret", ASPECT_EXISTS, RELATION_EQ, 1),
                                      compare("secret", ASPECT_VERSION, RELATION_GT, 0),
                                      compare("absent", ASPECT_EXISTS, RELATION_EQ, 1),
                                      each(compare("", ASPECT_VERSION, RELATION_EQ, 1)),
                                      each(compare("app", ASPECT_VERSION, RELATION_EQ, 1)),
                                      each(compare("seen", ASPECT_VERSION, RELATION_EQ, 1)) };
     for (unsigned i = 0; i < sizeof guesses / sizeof guesses[0]; i++) {
-        ck_assert_int_eq(txn_as(&m, 1, (struct kv_op[]){ yes, guesses[i] }, 2, 0, 0)->err, ERR_FORBIDDEN);
+        ck_assert_int_eq(txn_as(&m, 1, (struct kv_op[]){ yes, guesses[i] }, 2, 0, 0)->err,
+                         ERR_FORBIDDEN);
         ck_assert_uint_eq(m.result.failed_op, 1);
         /* Also if an earlier comparison would end it before. */
-        ck_assert_int_eq(txn_as(&m, 1, (struct kv_op[]){ no, guesses[i] }, 2, 0, 0)->err, ERR_FORBIDDEN);
+        ck_assert_int_eq(txn_as(&m, 1, (struct kv_op[]){ no, guesses[i] }, 2, 0, 0)->err,
+                         ERR_FORBIDDEN);
     }
-    const struct kv_op refused[] = { op_get("secret"), op_set("secret", "1"), op_add("seen", 0), op_add("secret", 0),
-                                     op_set("seen", "2"), op_delete("seen"), op_list("", 1), op_list("app", 1), op_list("seen", 1),
-                                     op_delete_prefix("app") };
+    const struct kv_op refused[] = { op_get("secret"),    op_set("secret", "1"),
+                                     op_add("seen", 0),   op_add("secret", 0),
+                                     op_set("seen", "2"), op_delete("seen"),
+                                     op_list("", 1),      op_list("app", 1),
+                                     op_list("seen", 1),  op_delete_prefix("app") };
     for (unsigned i = 0; i < sizeof refused / sizeof refused[0]; i++) {
-        const struct kv_op in_then[] = { no, op_set("app/a", "2"), refused[i], op_set("app/a", "3") };
-        const struct kv_op in_else[] = { yes, op_set("app/a", "2"), op_set("app/a", "3"), refused[i] };
-        ck_assert_int_eq(txn_as(&m, 1, in_then, 1, 2, 1)->err, ERR_FORBIDDEN); /* `else` would be applied */
+        const struct kv_op in_then[] = { no, op_set("app/a", "2"), refused[i],
+                                         op_set("app/a", "3") };
+        const struct kv_op in_else[] = { yes, op_set("app/a", "2"), op_set("app/a", "3"),
+                                         refused[i] };
+        ck_assert_int_eq(txn_as(&m, 1, in_then, 1, 2, 1)->err,
+                         ERR_FORBIDDEN); /* `else` would be applied */
         ck_assert_uint_eq(m.result.failed_op, 2);
-        ck_assert_int_eq(txn_as(&m, 1, in_else, 1, 1, 2)->err, ERR_FORBIDDEN); /* `then` would be applied */
+        ck_assert_int_eq(txn_as(&m, 1, in_else, 1, 1, 2)->err,
+                         ERR_FORBIDDEN);          /* `then` would be applied */
         ck_assert_uint_eq(m.result.failed_op, 4); /* after the skip */
     }
     ck_assert_uint_eq(statemachine_revision(m.sm), revision);
-    const struct kv_op good[] = { yes, compare_value("seen", RELATION_EQ, "1"), each(compare("app/", ASPECT_VERSION, RELATION_EQ, 1)),
-                                  op_add("app/a", 1), op_list("app/", 5), op_get("seen") };
+    const struct kv_op good[] = { yes,
+                                  compare_value("seen", RELATION_EQ, "1"),
+                                  each(compare("app/", ASPECT_VERSION, RELATION_EQ, 1)),
+                                  op_add("app/a", 1),
+                                  op_list("app/", 5),
+                                  op_get("seen") };
     ck_assert_int_eq(txn_as(&m, 1, good, 3, 3, 0)->err, OK);
     ck_assert(!m.result.otherwise);
     machine_fini(&m);

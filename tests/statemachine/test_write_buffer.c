@@ -65,8 +65,10 @@ TEST(a_large_buffer_is_not_kept_for_a_small_row)
 
 TEST(seeks_find_neighbours_in_their_own_table)
 {
-    static const struct { const char *key, *forward, *backward; } cases[] = {
-        { "", "b", "ff" }, { "a", "b", NULL }, { "b", "b", "b" }, { "c", "d", "b" },
+    static const struct {
+        const char *key, *forward, *backward;
+    } cases[] = {
+        { "", "b", "ff" }, { "a", "b", NULL }, { "b", "b", "b" },    { "c", "d", "b" },
         { "d", "d", "d" }, { "f", "ff", "d" }, { "ff", "ff", "ff" }, { "g", NULL, "ff" },
     };
     struct write_buffer buffer = { 0 };
@@ -81,10 +83,10 @@ TEST(seeks_find_neighbours_in_their_own_table)
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         for (int backward = 0; backward < 2; backward++) {
             const char *wanted = backward ? cases[i].backward : cases[i].forward;
-            struct buffer_node *node = buffer_seek(&buffer, TABLE_KEYS, slice_text(cases[i].key),
-                                                     backward);
+            struct buffer_node *node =
+                buffer_seek(&buffer, TABLE_KEYS, slice_text(cases[i].key), backward);
             ck_assert_msg((node == NULL) == (wanted == NULL) &&
-                          (node == NULL || slice_equal(buffer_key(node), slice_text(wanted))),
+                              (node == NULL || slice_equal(buffer_key(node), slice_text(wanted))),
                           "seek \"%s\" backward=%d", cases[i].key, backward);
         }
     }

@@ -131,8 +131,8 @@ _Noreturn static void die(const char *name)
 /* With the mutex held. */
 static bool is_crash_step(void)
 {
-    return crash_shared != NULL && atomic_fetch_add(&crash_shared->steps, 1) + 1 ==
-                                       crash_shared->die_at;
+    return crash_shared != NULL &&
+           atomic_fetch_add(&crash_shared->steps, 1) + 1 == crash_shared->die_at;
 }
 
 static void step(const char *name)

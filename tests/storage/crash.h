@@ -14,21 +14,21 @@
 
 /* In memory that outlives the child. */
 struct crash_shared {
-    unsigned die_at;       /* the step, from 1; 0: never */
+    unsigned die_at; /* the step, from 1; 0: never */
     bool power_loss;
     uint64_t seed;         /* of what a power loss keeps */
     atomic_int fail_flush; /* errno that each fdatasync of the child returns; 0: none */
     atomic_int fail_write; /* errno that each pwrite and writev of a page or more returns */
-    atomic_uint no_space;   /* number of fallocate calls that fail with ENOSPC */
+    atomic_uint no_space;  /* number of fallocate calls that fail with ENOSPC */
     atomic_uint steps;     /* passed so far */
     char where[64];        /* the step at which it died */
     atomic_uint flushes;   /* fdatasync and fsync calls, and writes through O_DSYNC */
 
     /* Reported by the workload. */
-    atomic_uint submitted, durable;     /* log jobs: all up to this number */
-    atomic_uint state_submitted, flushed;        /* state jobs */
+    atomic_uint submitted, durable;       /* log jobs: all up to this number */
+    atomic_uint state_submitted, flushed; /* state jobs */
     atomic_bool opened;
-    atomic_uint phase;     /* of test_crash_install */
+    atomic_uint phase; /* of test_crash_install */
     unsigned char incarnation[INCARNATION_SIZE];
 };
 

@@ -64,7 +64,8 @@ void harness_open(struct harness *h)
         h->snapshots = snapshot_memory_open(h->disk, &options);
         return;
     }
-    enum err err = data_directory_open(h->dir, &h->identity, CHECK_NONE, &h->data_directory, h->message);
+    enum err err =
+        data_directory_open(h->dir, &h->identity, CHECK_NONE, &h->data_directory, h->message);
     ck_assert_msg(err == OK, "%s", h->message);
     err = log_lmdb_open(h->data_directory, &options, &h->log, h->message);
     ck_assert_msg(err == OK, "%s", h->message);
@@ -189,15 +190,16 @@ enum err snapshot_do(struct harness *h, struct snapshot_job *job)
 }
 
 void snapshot_transfer(struct harness *from, struct harness *to, size_t part,
-                    struct snapshot_info *info)
+                       struct snapshot_info *info)
 {
     struct snapshot_job copy = { .type = SNAPSHOT_COPY };
     ck_assert_int_eq(snapshot_do(from, &copy), OK);
     struct snapshot_job begin = { .type = SNAPSHOT_BEGIN, .info = copy.info };
     ck_assert_int_eq(snapshot_do(to, &begin), OK);
     for (uint64_t at = begin.offset; at < copy.info.size;) {
-        struct snapshot_job read = { .type = SNAPSHOT_READ, .file = copy.file, .offset = at,
-                                     .size = part };
+        struct snapshot_job read = {
+            .type = SNAPSHOT_READ, .file = copy.file, .offset = at, .size = part
+        };
         ck_assert_int_eq(snapshot_do(from, &read), OK);
         struct snapshot_job write = { .type = SNAPSHOT_WRITE, .offset = at, .bytes = read.bytes };
         at += read.bytes->size;

@@ -12,7 +12,7 @@ enum { DONE_MAX = 4096 };
 
 struct harness {
     enum kind kind;
-    char dir[64];       /* LMDB: a fresh directory under TMPDIR or /tmp; "" before the first open */
+    char dir[64]; /* LMDB: a fresh directory under TMPDIR or /tmp; "" before the first open */
     char message[STORAGE_MESSAGE_MAX];
     struct identity identity;
     uint64_t map_bytes; /* of both stores, from the next open on; 0: the default */
@@ -22,7 +22,7 @@ struct harness {
     struct state_store *state;
     struct snapshot_store *snapshots;
     int wake_fd;
-    uint32_t n_done;    /* log jobs that came back, in order */
+    uint32_t n_done; /* log jobs that came back, in order */
     raft_ticket done[DONE_MAX];
     uint32_t n_flushed; /* state jobs */
     struct state_job *flushed;
@@ -36,7 +36,7 @@ void harness_init(struct harness *h, enum kind kind); /* opens on an empty disk 
 void harness_close(struct harness *h);                /* the stores; the disk stays */
 void harness_open(struct harness *h);                 /* again */
 void harness_reopen(struct harness *h);
-void harness_fini(struct harness *h);                 /* closes what is open, removes all */
+void harness_fini(struct harness *h); /* closes what is open, removes all */
 
 /* Drains until `n` log jobs (or state jobs) have come back since init, or fails the test. */
 void wait_log(struct harness *h, uint32_t n);
@@ -70,7 +70,7 @@ enum err snapshot_do(struct harness *h, struct snapshot_job *job);
 /* Copies the state of `from` and brings all of it to `to`, `part` bytes at a time, without
  * VERIFY; *info: of the copy.  The copy is dropped. */
 void snapshot_transfer(struct harness *from, struct harness *to, size_t part,
-                    struct snapshot_info *info);
+                       struct snapshot_info *info);
 enum err snapshot_verify(struct harness *h);
 /* The log job with base, row `install` and `first`, then state_store_ops.install. */
 void snapshot_install(struct harness *h, const struct snapshot_info *info, raft_ticket ticket);

@@ -84,8 +84,8 @@ static bool write_rows(unsigned first, unsigned end, unsigned step, bool put)
     for (unsigned i = first; i < end; i += step) {
         big_endian_put(keys[i], i, sizeof keys[i]);
         changes[job.n++] =
-            (struct state_change) { TABLE_REVISIONS, slice_of(keys[i], sizeof keys[i]),
-                                    put ? slice_of(value, sizeof value) : slice_of(NULL, 0) };
+            (struct state_change){ TABLE_REVISIONS, slice_of(keys[i], sizeof keys[i]),
+                                   put ? slice_of(value, sizeof value) : slice_of(NULL, 0) };
     }
     h.state->ops->submit(h.state, &job);
     while (wait_state(&h, 0), h.n_flushed == before && !state_now().space.blocked)
@@ -96,8 +96,8 @@ static bool write_rows(unsigned first, unsigned end, unsigned step, bool put)
 static void reopen_checked(void)
 {
     harness_close(&h);
-    enum err err = data_directory_open(h.dir, &h.identity, CHECK_REQUESTED,
-                                               &h.data_directory, h.message);
+    enum err err =
+        data_directory_open(h.dir, &h.identity, CHECK_REQUESTED, &h.data_directory, h.message);
     ck_assert_msg(err == OK, "%s", h.message);
     harness_reopen(&h);
 }
@@ -156,7 +156,7 @@ static bool count_sound(void *count, const struct readonly_entry *entry)
 
 static bool count_down(void *count, raft_index index, struct slice record)
 {
-    *(uint64_t *)count -= record_decode(index, record, &(struct record) { 0 }) == OK;
+    *(uint64_t *)count -= record_decode(index, record, &(struct record){ 0 }) == OK;
     return true;
 }
 
@@ -255,17 +255,17 @@ LOOP_TEST(many_pages_can_be_freed_without_adjacent_free_pages, 0, 2)
     ck_assert_int_eq(loop_reader_attach(env), 0);
     attach(&committer, env);
     for (unsigned more = 1024; more >= 16; more /= 2)
-        while (apply(&committer, &(struct edit) { n, n + more, 1, .put = true }))
+        while (apply(&committer, &(struct edit){ n, n + more, 1, .put = true }))
             n += more;
     for (unsigned i = 0; i < 1000; i += 20)
-        ck_assert(apply(&committer, &(struct edit) { i, i + 20, 2, .put = false }));
+        ck_assert(apply(&committer, &(struct edit){ i, i + 20, 2, .put = false }));
     struct edit sweep = { 1000, n, 1, .loses_pages = _i == 1 };
     ck_assert(apply(&committer, &sweep));
     if (sweep.loses_pages)
         attach(&committer, env);
     else if (getpagesize() == 4096)
         ck_assert_int_eq(sweep.attempt, ATTEMPT_FREE_LATER);
-    ck_assert(apply(&committer, &(struct edit) { 1000, n, 1, .put = true }));
+    ck_assert(apply(&committer, &(struct edit){ 1000, n, 1, .put = true }));
     committer_fini(&committer);
     lmdb_env_close(env);
     struct readonly *readonly;
@@ -301,7 +301,8 @@ static const char *make_mounts_private(void)
     return "the tests with small disks need root";
 }
 
-TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 120, .skip_reason = make_mounts_private());
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 120,
+              .skip_reason = make_mounts_private());
 
 TEST(allocated_blocks_can_be_used_after_a_restart_on_a_full_disk)
 {

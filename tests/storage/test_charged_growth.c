@@ -87,7 +87,7 @@ static void flush_and_check(void)
     struct state_account before = statemachine_account(t.sm);
     uint64_t file = state_file_bytes(&t.h), used = state_file_used_bytes(&t.h);
     statemachine_buffer_usage(t.sm, &open, &sealed);
-    struct state_job *job = statemachine_seal(t.sm, &(raft_index) { 0 });
+    struct state_job *job = statemachine_seal(t.sm, &(raft_index){ 0 });
     if (job == NULL)
         return;
     t.h.state->ops->submit(t.h.state, job);
@@ -149,7 +149,7 @@ static void put_keys(bool has_leases)
 
 static void import(enum import_action action, struct slice items)
 {
-    apply(command_encode_import(&(struct import_step) { action, 1, 1, UINT64_C(1) << 33, items }));
+    apply(command_encode_import(&(struct import_step){ action, 1, 1, UINT64_C(1) << 33, items }));
 }
 
 /* Their revisions come in any order. */
@@ -177,7 +177,7 @@ static void sweep(void)
            statemachine_horizon(t.sm) < statemachine_compacted(t.sm)) {
         if (!statemachine_is_sweeping(t.sm))
             statemachine_begin_sweep(t.sm, UINT64_MAX);
-        ck_assert_int_eq(statemachine_sweep(t.sm, &(uint64_t) { WORK_SLICE }), OK);
+        ck_assert_int_eq(statemachine_sweep(t.sm, &(uint64_t){ WORK_SLICE }), OK);
         flush_and_check();
     }
     end_phase();
@@ -186,7 +186,7 @@ static void sweep(void)
 static void begin_trial(uint64_t seed)
 {
     static const uint32_t strides[] = { 1, UINT32_MAX, 2654435761 }; /* up, down, scattered */
-    t = (struct trial) { .seed = seed, .random = seed, .page = seed % 4 == 0 ? 16384 : 4096 };
+    t = (struct trial){ .seed = seed, .random = seed, .page = seed % 4 == 0 ? 16384 : 4096 };
     t.key_size = draw_key_size();
     t.value_size = draw_value_size();
     t.keys = (uint32_t)MIN(KEYS_MAX, TRIAL_PAGES * t.page / (t.key_size + t.value_size));
@@ -215,7 +215,8 @@ static int n_trials(void)
 
 TEST_SETTINGS(.timeout_s = 120);
 
-LOOP_TEST(the_file_grows_by_no_more_than_the_charge_and_what_a_flush_rewrites, first_seed(), first_seed() + n_trials())
+LOOP_TEST(the_file_grows_by_no_more_than_the_charge_and_what_a_flush_rewrites, first_seed(),
+          first_seed() + n_trials())
 {
     begin_trial((uint64_t)_i);
     struct MDB_txn *pin = state_file_pin(&t.h);
@@ -225,11 +226,11 @@ LOOP_TEST(the_file_grows_by_no_more_than_the_charge_and_what_a_flush_rewrites, f
         put_keys(false);
     uint64_t full = statemachine_revision(t.sm);
     for (uint32_t i = 0; i < t.keys; i += 2)
-        change((struct kv_op) { KV_DELETE, .key = key_of(i) });
+        change((struct kv_op){ KV_DELETE, .key = key_of(i) });
     end_phase();
-    apply(program_of((struct kv_op) { KV_REVERT, SCOPE_PREFIX, .as_of = full }));
+    apply(program_of((struct kv_op){ KV_REVERT, SCOPE_PREFIX, .as_of = full }));
     sweep();
-    apply(command_encode_lease(&(struct lease_info) { .id = LEASE, .ttl_ms = 60000 }));
+    apply(command_encode_lease(&(struct lease_info){ .id = LEASE, .ttl_ms = 60000 }));
     put_keys(t.has_leases);
     apply(command_encode_end_lease(LEASE));
     apply(program_of(op_delete_prefix("")));
@@ -243,7 +244,8 @@ LOOP_TEST(the_file_grows_by_no_more_than_the_charge_and_what_a_flush_rewrites, f
 static const size_t imported_sizes[] = { 170, 300, 650, 1000, 1950, 1960 };
 
 /* Short keys overpay least, and a descending order leaves each page half empty. */
-LOOP_TEST(rows_that_an_import_inserts_are_paid_for, 0, sizeof imported_sizes / sizeof imported_sizes[0])
+LOOP_TEST(rows_that_an_import_inserts_are_paid_for, 0,
+          sizeof imported_sizes / sizeof imported_sizes[0])
 {
     begin_trial(1);
     t.key_size = 4;

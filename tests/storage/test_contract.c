@@ -193,13 +193,15 @@ LOOP_TEST(a_batch_sets_and_deletes, 0, KINDS)
     harness_init(&h, (enum kind)_i);
     struct state_change first[] = {
         set_text(TABLE_META, "applied", "3"), set_text(TABLE_KEYS, "a", "1"),
-        set_text(TABLE_KEYS, "b", ""),          set_text(TABLE_KEYS, "c", "3"),
+        set_text(TABLE_KEYS, "b", ""),        set_text(TABLE_KEYS, "c", "3"),
         set_text(TABLE_MEMBERS, "a", "m"),
     };
     flush(&h, first, 5);
     struct state_change second[] = {
-        set_text(TABLE_META, "applied", "4"), unset_text(TABLE_KEYS, "a"),
-        set_text(TABLE_KEYS, "c", "longer"),    unset_text(TABLE_KEYS, "nothing"),
+        set_text(TABLE_META, "applied", "4"),
+        unset_text(TABLE_KEYS, "a"),
+        set_text(TABLE_KEYS, "c", "longer"),
+        unset_text(TABLE_KEYS, "nothing"),
     };
     flush(&h, second, 4);
     harness_reopen(&h);
@@ -280,8 +282,10 @@ LOOP_TEST(cursors_iterate_in_both_directions_from_any_key, 0, KINDS)
 {
     harness_init(&h, (enum kind)_i);
     struct state_change changes[] = {
-        set_text(TABLE_KEYS, "b", "b"), set_text(TABLE_KEYS, "bb", "bb"),
-        set_text(TABLE_KEYS, "d", "d"), set_text(TABLE_KEYS, "f", "f"),
+        set_text(TABLE_KEYS, "b", "b"),
+        set_text(TABLE_KEYS, "bb", "bb"),
+        set_text(TABLE_KEYS, "d", "d"),
+        set_text(TABLE_KEYS, "f", "f"),
     };
     flush(&h, changes, 4);
     static const struct {
@@ -289,10 +293,10 @@ LOOP_TEST(cursors_iterate_in_both_directions_from_any_key, 0, KINDS)
         bool backward;
         const char *keys;
     } walks[] = {
-        { "", false, "bbbdf." }, { "a", false, "bbbdf." }, { "b", false, "bbbdf." },
-        { "ba", false, "bbdf." }, { "e", false, "f." },    { "g", false, "." },
-        { "", true, "fdbbb." },  { "g", true, "fdbbb." },  { "f", true, "fdbbb." },
-        { "e", true, "dbbb." },  { "bb", true, "bbb." },   { "b", true, "b." },
+        { "", false, "bbbdf." },  { "a", false, "bbbdf." }, { "b", false, "bbbdf." },
+        { "ba", false, "bbdf." }, { "e", false, "f." },     { "g", false, "." },
+        { "", true, "fdbbb." },   { "g", true, "fdbbb." },  { "f", true, "fdbbb." },
+        { "e", true, "dbbb." },   { "bb", true, "bbb." },   { "b", true, "b." },
         { "a", true, "." },
     };
     ck_assert_int_eq(h.state->ops->read_begin(h.state), OK);
@@ -327,12 +331,14 @@ LOOP_TEST(cursors_iterate_in_both_directions_from_any_key, 0, KINDS)
 LOOP_TEST(a_read_sees_one_state_while_a_batch_is_written, 0, KINDS)
 {
     harness_init(&h, (enum kind)_i);
-    struct state_change old[] = { set_text(TABLE_KEYS, "a", "old"), set_text(TABLE_KEYS, "b", "old") };
+    struct state_change old[] = { set_text(TABLE_KEYS, "a", "old"),
+                                  set_text(TABLE_KEYS, "b", "old") };
     flush(&h, old, 2);
     struct slice value;
     ck_assert_int_eq(h.state->ops->read_begin(h.state), OK);
     ck_assert_int_eq(h.state->ops->get(h.state, TABLE_KEYS, slice_text("a"), &value), OK);
-    struct state_change new[] = { set_text(TABLE_KEYS, "a", "new"), set_text(TABLE_KEYS, "b", "new") };
+    struct state_change new[] = { set_text(TABLE_KEYS, "a", "new"),
+                                  set_text(TABLE_KEYS, "b", "new") };
     struct state_job job = { .changes = new, .n = 2 };
     h.state->ops->submit(h.state, &job);
     if (h.kind == KIND_LMDB) /* durable already, and still not seen */

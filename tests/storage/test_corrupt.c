@@ -130,8 +130,7 @@ LOOP_TEST(a_flipped_bit_in_a_value_is_corruption, 0, KINDS)
     ck_assert_int_eq(h.state->ops->get(h.state, TABLE_KEYS, slice_text("a"), &value), OK);
     ck_assert_int_eq(h.state->ops->get(h.state, TABLE_KEYS, slice_text("b"), &value), ERR_CORRUPT);
     struct state_cursor *cursor = h.state->ops->cursor_open(h.state, TABLE_KEYS);
-    ck_assert_int_eq(h.state->ops->seek(cursor, slice_text("b"), false, &key, &value),
-                     ERR_CORRUPT);
+    ck_assert_int_eq(h.state->ops->seek(cursor, slice_text("b"), false, &key, &value), ERR_CORRUPT);
     ck_assert_int_eq(h.state->ops->seek(cursor, slice_text("a"), false, &key, &value), OK);
     ck_assert_int_eq(h.state->ops->step(cursor, false, &key, &value), ERR_CORRUPT);
     h.state->ops->cursor_close(cursor);
@@ -174,7 +173,8 @@ TEST(a_value_under_another_key_is_corruption)
 {
     struct slice value;
     harness_init(&h, KIND_LMDB);
-    struct state_change changes[] = { set_text(TABLE_KEYS, "a", "1"), set_text(TABLE_KEYS, "b", "2") };
+    struct state_change changes[] = { set_text(TABLE_KEYS, "a", "1"),
+                                      set_text(TABLE_KEYS, "b", "2") };
     flush(&h, changes, 2);
     harness_close(&h);
     edit("state", "keys", move_value);
@@ -253,8 +253,10 @@ LOOP_TEST(a_count_that_leaps_over_pages_is_exact, 0, 50)
     static struct state_change changes[MANY];
     int runs;
     for (int i = 0; i < MANY; i++) {
-        snprintf(keys[i], sizeof keys[i], "key-%04d-%0*d", i, _i == 1 && i % 170 == 99 ? 900 : 20, 0);
-        changes[i] = set_text(TABLE_KEYS, keys[i], "a value of some length, so that a page has forty");
+        snprintf(keys[i], sizeof keys[i], "key-%04d-%0*d", i, _i == 1 && i % 170 == 99 ? 900 : 20,
+                 0);
+        changes[i] =
+            set_text(TABLE_KEYS, keys[i], "a value of some length, so that a page has forty");
     }
     harness_init(&h, KIND_LMDB);
     flush(&h, changes, MANY);
@@ -330,7 +332,8 @@ TEST(compaction_removes_a_damaged_row_without_reading_it)
 static void expect_open_error(enum err expected, const char *part)
 {
     struct storage_options options = { 0 };
-    ck_assert_int_eq(data_directory_open(h.dir, &h.identity, CHECK_NONE, &h.data_directory, h.message), OK);
+    ck_assert_int_eq(
+        data_directory_open(h.dir, &h.identity, CHECK_NONE, &h.data_directory, h.message), OK);
     ck_assert_int_eq(log_lmdb_open(h.data_directory, &options, &h.log, h.message), expected);
     ck_assert_msg(strstr(h.message, part) != NULL, "\"%s\" does not say \"%s\"", h.message, part);
     h.log = NULL;
@@ -366,8 +369,9 @@ LOOP_TEST(a_damaged_transaction_number_does_not_drop_the_last_commit, 0, 2)
         if (i % 64 == 1) /* STORAGE.md, "Undetected damage" */
             continue;
         ck_assert_int_eq(pwrite(fd, &damaged, 8, at), 8);
-        ck_assert_int_eq(data_directory_open(h.dir, &h.identity, CHECK_NONE, &h.data_directory, h.message),
-                         ERR_CORRUPT);
+        ck_assert_int_eq(
+            data_directory_open(h.dir, &h.identity, CHECK_NONE, &h.data_directory, h.message),
+            ERR_CORRUPT);
         h.data_directory = NULL;
         ck_assert_int_eq(pwrite(fd, &number, 8, at), 8);
     }
@@ -389,8 +393,9 @@ TEST(a_truncated_file_is_corruption)
         harness_close(&h);
         path_of(names[i], path);
         ck_assert_int_eq(truncate(path, 3 * 4096), 0);
-        ck_assert_int_eq(data_directory_open(h.dir, &h.identity, CHECK_NONE, &h.data_directory, h.message),
-                         ERR_CORRUPT);
+        ck_assert_int_eq(
+            data_directory_open(h.dir, &h.identity, CHECK_NONE, &h.data_directory, h.message),
+            ERR_CORRUPT);
         ck_assert_msg(strstr(h.message, "is truncated") != NULL, "%s", h.message);
         h.data_directory = NULL;
         harness_fini(&h);
@@ -422,7 +427,10 @@ static enum err try_opening(void)
 }
 
 /* In the file, the key of each row is followed by its value. */
-static struct { off_t at; size_t size; } rows[16];
+static struct {
+    off_t at;
+    size_t size;
+} rows[16];
 static size_t n_rows;
 
 static void locate_rows(MDB_txn *txn, MDB_dbi dbi)
@@ -433,7 +441,8 @@ static void locate_rows(MDB_txn *txn, MDB_dbi dbi)
     ck_assert_int_eq(mdb_stat(txn, dbi, &stat), 0);
     ck_assert_int_eq(mdb_cursor_open(txn, dbi, &cursor), 0);
     for (n_rows = 0; mdb_cursor_get(cursor, &key, &value, MDB_NEXT) == 0; n_rows++) {
-        size_t offset = (uintptr_t)key.mv_data % stat.ms_psize, page; /* which begins with its number */
+        size_t offset = (uintptr_t)key.mv_data % stat.ms_psize,
+               page; /* which begins with its number */
         memcpy(&page, (char *)key.mv_data - offset, sizeof page);
         ck_assert(n_rows < 16 && value.mv_data == (char *)key.mv_data + key.mv_size);
         rows[n_rows].at = (off_t)(page * stat.ms_psize + offset);
@@ -462,7 +471,8 @@ LOOP_TEST(each_changed_byte_of_a_meta_row_is_corruption, 0, 2)
     for (size_t i = 0; i < n_rows; i++) {
         for (size_t byte = 0; byte < rows[i].size; byte++) {
             add_to_byte(environment, rows[i].at + (off_t)byte, 1);
-            ck_assert_msg(try_opening() == ERR_CORRUPT, "row %zu, byte %zu: %s", i, byte, h.message);
+            ck_assert_msg(try_opening() == ERR_CORRUPT, "row %zu, byte %zu: %s", i, byte,
+                          h.message);
             add_to_byte(environment, rows[i].at + (off_t)byte, -1);
         }
     }

@@ -2,8 +2,8 @@
  * durable must survive, and nothing may be partly written. */
 #include "crash.h"
 #include "harness.h"
-#include "workload.h"
 #include "tests/support/test.h"
+#include "workload.h"
 
 #include <holdfast/clock.h>
 #include <holdfast/panic.h>
@@ -205,8 +205,12 @@ TEST(each_commit_syncs_data_and_metadata)
     struct workload work = { .dir = dir, .seed = 3, .log_to = 1, .state_to = 1 };
     ck_assert(crash_wait(crash_start(shared, workload_run, &work), shared));
     for (unsigned i = 0; i < 2; i++) { /* opening alone, then one job of each kind */
-        work = (struct workload){ .dir = dir, .seed = 3, .log_from = 1, .log_to = 1 + i,
-                                  .state_from = 1, .state_to = 1 + i };
+        work = (struct workload){ .dir = dir,
+                                  .seed = 3,
+                                  .log_from = 1,
+                                  .log_to = 1 + i,
+                                  .state_from = 1,
+                                  .state_to = 1 + i };
         atomic_store(&shared->flushes, 0);
         ck_assert(crash_wait(crash_start(shared, workload_run, &work), shared));
         flushes[i] = atomic_load(&shared->flushes);
@@ -260,9 +264,12 @@ TEST(writes_wait_if_a_full_disk_is_detected_before_the_commit)
         unsigned log_at, state_at;
         make_temporary(dir);
         struct crash_shared *shared = crash_shared_new();
-        struct workload work = { .dir = dir, .seed = 7, .log_to = 18, .state_to = 4, .no_space = 6 };
-        ck_assert(crash_wait(crash_start(shared, workload_run,
-                                         &(struct workload){ .dir = dir, .seed = 7 }), shared));
+        struct workload work = {
+            .dir = dir, .seed = 7, .log_to = 18, .state_to = 4, .no_space = 6
+        };
+        ck_assert(crash_wait(
+            crash_start(shared, workload_run, &(struct workload){ .dir = dir, .seed = 7 }),
+            shared));
         atomic_store(&shared->steps, 0);
         shared->die_at = die_at == 0 ? 0 : 20 + die_at;
         bool survived = crash_wait(crash_start(shared, workload_run, &work), shared);

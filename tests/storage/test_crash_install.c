@@ -19,8 +19,16 @@ enum { KEYS = 11, VALUE = 7000, ENTRIES = 20, TRIMMED = 3, OLD = 5, NEW = 30, PA
 
 /* The completions that the child has received, in order. */
 enum phase {
-    NOTHING, ENTRIES_STORED, STATE_FLUSHED, LOG_TRIMMED, COPIED, RECEIVED, VERIFIED, ROW_DURABLE,
-    INSTALLED, CONTINUED
+    NOTHING,
+    ENTRIES_STORED,
+    STATE_FLUSHED,
+    LOG_TRIMMED,
+    COPIED,
+    RECEIVED,
+    VERIFIED,
+    ROW_DURABLE,
+    INSTALLED,
+    CONTINUED
 };
 
 static struct snapshot_info info;
@@ -40,8 +48,8 @@ static void put_state(struct harness *h, unsigned index)
     changes[2] = set_text(TABLE_META, "keys", count);
     for (unsigned i = 0; i < KEYS; i++) {
         snprintf(keys[i], sizeof keys[i], "k%02u", i);
-        changes[3 + i] = (struct state_change){ TABLE_KEYS, slice_text(keys[i]),
-                                                slice_of(value, sizeof value) };
+        changes[3 + i] =
+            (struct state_change){ TABLE_KEYS, slice_text(keys[i]), slice_of(value, sizeof value) };
     }
     flush(h, changes, 3 + KEYS);
 }
@@ -67,7 +75,8 @@ static void receive(struct harness *h)
     ck_assert_int_eq(snapshot_do(h, &begin), OK);
     for (uint64_t at = begin.offset; at < info.size;) {
         size_t n = info.size - at < PART ? (size_t)(info.size - at) : PART;
-        struct snapshot_job write = { .type = SNAPSHOT_WRITE, .offset = at,
+        struct snapshot_job write = { .type = SNAPSHOT_WRITE,
+                                      .offset = at,
                                       .bytes = blob_copy(slice_of(bytes->data + at, n)) };
         ck_assert_int_eq(snapshot_do(h, &write), OK);
         at += n;
@@ -257,7 +266,8 @@ static void print_crash_sites(unsigned steps)
 {
     printf("%u steps:", steps);
     for (struct crash_site *crash_site = crash_sites; crash_site->deaths > 0; crash_site++)
-        printf("%s %s %u", crash_site == crash_sites ? "" : ",", crash_site->name, crash_site->deaths);
+        printf("%s %s %u", crash_site == crash_sites ? "" : ",", crash_site->name,
+               crash_site->deaths);
     printf("\n");
 }
 
@@ -300,7 +310,8 @@ static void make_snapshot(void)
     struct snapshot_job copy = { .type = SNAPSHOT_COPY };
     ck_assert_int_eq(snapshot_do(&h, &copy), OK);
     info = copy.info;
-    struct snapshot_job read = { .type = SNAPSHOT_READ, .file = copy.file,
+    struct snapshot_job read = { .type = SNAPSHOT_READ,
+                                 .file = copy.file,
                                  .size = SNAPSHOT_CHUNK_MAX };
     ck_assert_int_eq(snapshot_do(&h, &read), OK);
     bytes = read.bytes;
@@ -358,7 +369,8 @@ static void prepare_defrag(const char *dir)
 
 static void verify_defrag(const char *dir, unsigned phase)
 {
-    static const char *const leftovers[] = { "log/copy.mdb", "log/copy.lock", "snapshot.incoming", "state.old" };
+    static const char *const leftovers[] = { "log/copy.mdb", "log/copy.lock", "snapshot.incoming",
+                                             "state.old" };
     struct harness h;
     struct log_boot boot;
     char path[128];
@@ -440,7 +452,8 @@ static void run_full(void *arg)
     put_state(&h, OLD - 2); /* these would reuse its pages */
     put_state(&h, OLD - 1);
     put_state(&h, OLD);
-    struct snapshot_job read = { .type = SNAPSHOT_READ, .file = backup.file,
+    struct snapshot_job read = { .type = SNAPSHOT_READ,
+                                 .file = backup.file,
                                  .size = SNAPSHOT_CHUNK_MAX };
     crash_require(snapshot_do(&h, &read) == OK &&
                       checksum(0, blob_slice(read.bytes)) == backup.info.checksum,

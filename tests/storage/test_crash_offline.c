@@ -32,7 +32,8 @@ static void set_up(void)
     snprintf(restored, sizeof restored, "%s/restored", base);
     struct snapshot_job copy = { .type = SNAPSHOT_COPY };
     ck_assert_int_eq(snapshot_do(&node, &copy), OK);
-    struct snapshot_job read = { .type = SNAPSHOT_READ, .file = copy.file,
+    struct snapshot_job read = { .type = SNAPSHOT_READ,
+                                 .file = copy.file,
                                  .size = SNAPSHOT_CHUNK_MAX };
     ck_assert_int_eq(snapshot_do(&node, &read), OK);
     FILE *out = fopen(file, "w");
@@ -74,14 +75,15 @@ static void run_restore(void *arg)
 {
     struct identity identity = new_cluster_identity();
     (void)arg;
-    crash_require(restore_file(restored, &identity, file, message) == OK,
-                  message);
+    crash_require(restore_file(restored, &identity, file, message) == OK, message);
 }
 
 /* It has the file's state, a log that starts after it, and the new cluster's id. */
 static void verify_restored(void)
 {
-    struct harness h = { .kind = KIND_LMDB, .identity = identity_example(), .wake_fd = node.wake_fd };
+    struct harness h = { .kind = KIND_LMDB,
+                         .identity = identity_example(),
+                         .wake_fd = node.wake_fd };
     snprintf(h.dir, sizeof h.dir, "%.63s", restored);
     harness_open(&h);
     ck_assert_uint_eq(h.data_directory->identity.cluster, 0xcc);

@@ -92,7 +92,8 @@ static void setup(void)
     harness_init(&h, KIND_LMDB);
     harness_close(&h);
     struct storage_options options = { .log_map_bytes = MAP };
-    ck_assert_int_eq(data_directory_open(h.dir, &h.identity, CHECK_NONE, &h.data_directory, h.message), OK);
+    ck_assert_int_eq(
+        data_directory_open(h.dir, &h.identity, CHECK_NONE, &h.data_directory, h.message), OK);
     ck_assert_int_eq(log_lmdb_open(h.data_directory, &options, &h.log, h.message), OK);
     write_entry();
     ck_assert(all_written(120000));
@@ -185,7 +186,8 @@ LOOP_TEST(a_large_removed_file_is_freed_unless_someone_uses_it, 0, USES)
     ck_assert_int_eq(ftruncate(fd, size), 0);
     int user = _i == OPEN_ELSEWHERE || _i == MAPPED_ELSEWHERE ? open(path, O_RDONLY) : -1;
     if (_i == MAPPED_ELSEWHERE)
-        ck_assert(mmap(NULL, 4096, PROT_READ, MAP_SHARED, user, 0) != MAP_FAILED && close(user) == 0);
+        ck_assert(mmap(NULL, 4096, PROT_READ, MAP_SHARED, user, 0) != MAP_FAILED &&
+                  close(user) == 0);
     ck_assert(_i != LINKED_ELSEWHERE || link(path, other) == 0);
     ck_assert_int_eq(unlink(path), 0);
     files_close_paced(fd);

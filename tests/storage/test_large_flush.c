@@ -58,8 +58,8 @@ TEST(a_flush_that_spills_pages_is_stored_completely)
     for (unsigned i = 0; i < 256; i++)
         memset(values[i], (int)i, SIZE);
     const char *wanted = getenv("HOLDFAST_FLUSH_KEYS");
-    n_keys = wanted != NULL ? (unsigned)strtoul(wanted, NULL, 10) / PER_FLUSH * PER_FLUSH
-                           : KEYS_DEFAULT;
+    n_keys =
+        wanted != NULL ? (unsigned)strtoul(wanted, NULL, 10) / PER_FLUSH * PER_FLUSH : KEYS_DEFAULT;
     ck_assert_uint_ge(n_keys, PER_FLUSH);
     version = memory_new(n_keys);
     changes = memory_new_array(n_keys, sizeof *changes);

@@ -18,10 +18,14 @@ static struct identity identity;
 static void setup(void)
 {
     struct state_change changes[] = {
-        set_text(TABLE_META, "applied_index", "42"), set_text(TABLE_META, "applied_term", "6"),
-        set_text(TABLE_META, "keys", "3"),           set_text(TABLE_META, "revision", "9"),
-        set_text(TABLE_KEYS, "a", "one"),              set_text(TABLE_KEYS, "b", "two"),
-        set_text(TABLE_KEYS, "c", "three"),            set_text(TABLE_MEMBERS, "m", "member"),
+        set_text(TABLE_META, "applied_index", "42"),
+        set_text(TABLE_META, "applied_term", "6"),
+        set_text(TABLE_META, "keys", "3"),
+        set_text(TABLE_META, "revision", "9"),
+        set_text(TABLE_KEYS, "a", "one"),
+        set_text(TABLE_KEYS, "b", "two"),
+        set_text(TABLE_KEYS, "c", "three"),
+        set_text(TABLE_MEMBERS, "m", "member"),
     };
     harness_init(&a, KIND_LMDB);
     submit(&a, job_entries(1, 1, 50, 6, 30));
@@ -33,7 +37,8 @@ static void setup(void)
     snprintf(path, sizeof path, "%s/restored", base);
     struct snapshot_job copy = { .type = SNAPSHOT_COPY };
     ck_assert_int_eq(snapshot_do(&a, &copy), OK);
-    struct snapshot_job read = { .type = SNAPSHOT_READ, .file = copy.file,
+    struct snapshot_job read = { .type = SNAPSHOT_READ,
+                                 .file = copy.file,
                                  .size = SNAPSHOT_CHUNK_MAX };
     ck_assert_int_eq(snapshot_do(&a, &read), OK);
     FILE *out = fopen(file, "w");
@@ -74,7 +79,8 @@ static void expect_message(const char *part)
     ck_assert_msg(strstr(message, part) != NULL, "\"%s\" does not say \"%s\"", message, part);
 }
 
-TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .before_all = test_keep_files_in_ram, .timeout_s = 60);
+TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .before_all = test_keep_files_in_ram,
+              .timeout_s = 60);
 
 TEST(a_directory_is_restored_from_a_snapshot)
 {
@@ -110,8 +116,8 @@ TEST(a_backup_that_changes_after_its_verification_is_not_restored)
     verifier_init(&verifier, NULL);
     ck_assert_int_eq(snapshot_file_open(file, &verifier, &opened), OK);
     flip((char *)memmem(opened.map, opened.map_bytes, "three", 5) - (char *)opened.map);
-    ck_assert_int_eq(data_directory_restore(path, &identity, &opened, &(struct adoption){ 0 }, message),
-                     ERR_IO);
+    ck_assert_int_eq(
+        data_directory_restore(path, &identity, &opened, &(struct adoption){ 0 }, message), ERR_IO);
     ck_assert_int_eq(data_directory_identity(path, &identity, message), ERR_NOT_FOUND);
     snapshot_file_close(&opened);
 }
@@ -151,8 +157,7 @@ TEST(restoring_a_corrupt_snapshot_creates_nothing)
     struct snapshot_info info;
     ck_assert_int_eq(verify(&info), OK);
     ck_assert_int_eq(truncate(file, (off_t)info.size - 1), 0);
-    ck_assert_int_eq(restore_file(path, &identity, file, message),
-                     ERR_CORRUPT);
+    ck_assert_int_eq(restore_file(path, &identity, file, message), ERR_CORRUPT);
     expect_message("is cut off");
     FILE *text = fopen(file, "w");
     fputs("no snapshot at all", text);
@@ -206,9 +211,8 @@ TEST(a_flipped_bit_in_any_page_header_is_refused_or_harmless)
                 refused++;
             } else {
                 identity = identity_example();
-                ck_assert_msg(
-                    restore_file(path, &identity, file, message) == OK,
-                    "byte %ld: %s", at, message);
+                ck_assert_msg(restore_file(path, &identity, file, message) == OK, "byte %ld: %s",
+                              at, message);
                 ck_assert_msg(verify_restored() == OK, "byte %ld", at);
                 remove_tree(path);
             }
@@ -329,7 +333,8 @@ TEST(a_state_can_be_opened_read_only)
     struct readonly_stats stats;
     harness_close(&a);
     struct readonly *state = open_readonly(READONLY_STATE);
-    ck_assert_int_eq(readonly_items(state, TABLE_KEYS, slice_of(NULL, 0), false, on_item, &all), OK);
+    ck_assert_int_eq(readonly_items(state, TABLE_KEYS, slice_of(NULL, 0), false, on_item, &all),
+                     OK);
     ck_assert_int_eq(readonly_items(state, TABLE_KEYS, slice_text("b"), false, on_item, &from), OK);
     ck_assert_int_eq(readonly_items(state, TABLE_KEYS, slice_text("b"), true, on_item, &after), OK);
     ck_assert(all.n == 3 && from.n == 2 && after.n == 1);

@@ -66,7 +66,7 @@ static enum err check_file(const char *name)
     int fd = open(name, O_RDONLY | O_CLOEXEC);
     ck_assert_int_ge(fd, 0);
     rows_sum = 0;
-    enum err err = pages_check(fd, &(struct page_visitor) { on_database, on_row, .arg = &rows_sum });
+    enum err err = pages_check(fd, &(struct page_visitor){ on_database, on_row, .arg = &rows_sum });
     close(fd);
     return err;
 }

@@ -32,7 +32,7 @@ static void write_rows(size_t n, size_t key_size, size_t size, size_t step)
     for (size_t i = 0; i < n; i++) {
         big_endian_put(keys[i], i, 2);
         rows[i] =
-            (struct state_change) { table, { keys[i], key_size }, { noise + i, size + i * step } };
+            (struct state_change){ table, { keys[i], key_size }, { noise + i, size + i * step } };
     }
     flush(&h, rows, n);
 }
@@ -87,7 +87,7 @@ LOOP_TEST(deleting_scattered_values_frees_their_share_of_pages, 0, 2)
         size_t kept = 0, deleted = 0;
         for (size_t i = 0; i < n; i++)
             if (i % stride == 0)
-                deletes[deleted++] = (struct state_change) { table, rows[i].key, NO_ROW };
+                deletes[deleted++] = (struct state_change){ table, rows[i].key, NO_ROW };
             else
                 rows[kept++] = rows[i];
         flush(&h, deletes, deleted);

@@ -103,7 +103,7 @@ static void try_rows(struct rows rows, size_t flushes)
 static void append_around(size_t largest_that_fits)
 {
     for (size_t more = 0; more < 2; more++)
-        try_rows((struct rows) { TABLE_REVISIONS, POSITION, largest_that_fits + more, 0 }, 1);
+        try_rows((struct rows){ TABLE_REVISIONS, POSITION, largest_that_fits + more, 0 }, 1);
 }
 
 TEST_SETTINGS(.tear_down = teardown, .timeout_s = 300);
@@ -122,7 +122,7 @@ LOOP_TEST(appended_rows_stay_within_their_charge, 0, 2)
     }
     append_around(60 * usable - IN_RECORD);
     for (size_t other = 1; other < 2000; other *= 4)
-        try_rows((struct rows) { TABLE_REVISIONS, POSITION, 2000, other }, 1);
+        try_rows((struct rows){ TABLE_REVISIONS, POSITION, 2000, other }, 1);
     for (size_t size = 0; getenv("HOLDFAST_EVERY_SIZE") && size < 2 * page; size += page / 150)
         append_around(size);
 }
@@ -144,8 +144,8 @@ LOOP_TEST(inserted_rows_stay_within_their_charge, 0, 2)
 {
     open_store(_i);
     for (size_t i = 0; i < sizeof key_sizes / sizeof *key_sizes; i++) {
-        try_rows((struct rows) { TABLE_DELETED, key_sizes[i], POSITION, 0 }, 1);
-        try_rows((struct rows) { TABLE_KEYS, key_sizes[i], 48, 0 }, 4);
+        try_rows((struct rows){ TABLE_DELETED, key_sizes[i], POSITION, 0 }, 1);
+        try_rows((struct rows){ TABLE_KEYS, key_sizes[i], 48, 0 }, 4);
     }
     for (size_t in_page = 1; in_page < 9; in_page++) {
         struct rows rows = { TABLE_IDEMPOTENCY, POSITION, usable / in_page - IN_LEAF + 1, 0 };

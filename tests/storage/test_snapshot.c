@@ -1,8 +1,8 @@
 /* test_snapshot.c - creating, transferring, verifying and installing snapshots.  Most tests run on
  * both the LMDB stores and the in-memory stores. */
 #include "harness.h"
-#include "src/storage/writer_thread.h"
 #include "src/storage/snapshot/snapshot_private.h"
+#include "src/storage/writer_thread.h"
 #include "tests/support/test.h"
 
 #include <holdfast/verify.h>
@@ -43,8 +43,8 @@ static void fill(struct harness *h, unsigned index, unsigned keys, size_t size)
     changes[3] = set_text(TABLE_META, "revision", applied);
     for (unsigned i = 0; i < keys; i++) {
         snprintf(names[i], sizeof names[i], "key%06u", i);
-        changes[4 + i] = (struct state_change){ TABLE_KEYS, slice_text(names[i]),
-                                                slice_of(value, size) };
+        changes[4 + i] =
+            (struct state_change){ TABLE_KEYS, slice_text(names[i]), slice_of(value, size) };
     }
     flush(h, changes, keys + 4);
     free(changes);
@@ -99,8 +99,9 @@ LOOP_TEST(a_snapshot_describes_its_contents, 0, KINDS)
     struct checksum_stream *sum = checksum_stream_new();
     uint64_t at = 0;
     for (size_t part = 1000;; part += 777) {
-        struct snapshot_job read = { .type = SNAPSHOT_READ, .file = copy.file, .offset = at,
-                                     .size = part };
+        struct snapshot_job read = {
+            .type = SNAPSHOT_READ, .file = copy.file, .offset = at, .size = part
+        };
         ck_assert_int_eq(snapshot_do(&a, &read), OK);
         checksum_stream_add(sum, blob_slice(read.bytes));
         at += read.bytes->size;
@@ -128,7 +129,8 @@ LOOP_TEST(a_snapshot_is_unaffected_by_later_writes, 0, KINDS)
     fill(&a, 28, 200, 10);
     snapshot_transfer(&a, &b, 5000, &info); /* the third is of 28 */
     ck_assert_uint_eq(info.index, 28);
-    struct snapshot_job read = { .type = SNAPSHOT_READ, .file = copy.file,
+    struct snapshot_job read = { .type = SNAPSHOT_READ,
+                                 .file = copy.file,
                                  .size = SNAPSHOT_CHUNK_MAX };
     ck_assert_int_eq(snapshot_do(&a, &read), OK);
     ck_assert_uint_eq(read.bytes->size, copy.info.size);
@@ -205,7 +207,8 @@ LOOP_TEST(repeated_snapshot_installs_leave_outgoing_snapshots_intact, 0, KINDS)
         struct snapshot_job copy = take_snapshot(&b); /* of the old state, still there afterwards */
         snapshot_install(&b, &info, i);
         ck_assert_uint_eq(copy.info.index, 10 * (i - 1));
-        struct snapshot_job read = { .type = SNAPSHOT_READ, .file = copy.file,
+        struct snapshot_job read = { .type = SNAPSHOT_READ,
+                                     .file = copy.file,
                                      .size = SNAPSHOT_CHUNK_MAX };
         ck_assert_int_eq(snapshot_do(&b, &read), OK);
         ck_assert(checksum(0, blob_slice(read.bytes)) == copy.info.checksum);
@@ -239,8 +242,9 @@ static struct blob *snapshot_bytes(struct snapshot_info *info)
     struct snapshot_job copy = take_snapshot(&a);
     struct blob *all = blob_new((size_t)copy.info.size);
     for (uint64_t at = 0; at < copy.info.size;) {
-        struct snapshot_job read = { .type = SNAPSHOT_READ, .file = copy.file, .offset = at,
-                                     .size = SNAPSHOT_CHUNK_MAX };
+        struct snapshot_job read = {
+            .type = SNAPSHOT_READ, .file = copy.file, .offset = at, .size = SNAPSHOT_CHUNK_MAX
+        };
         ck_assert_int_eq(snapshot_do(&a, &read), OK);
         memcpy(all->data + at, read.bytes->data, read.bytes->size);
         at += read.bytes->size;
@@ -385,8 +389,10 @@ TEST(a_snapshot_is_read_at_any_offset_before_and_after_it_is_spooled)
     for (unsigned is_spooled = 0; is_spooled < 2; is_spooled++) {
         fill(&a, 27 + is_spooled, 150, 5000);
         for (uint64_t i = 0; i < 100; i++) {
-            struct snapshot_job read = { .type = SNAPSHOT_READ, .file = spool.file,
-                                         .offset = i * 300007 % info.size, .size = 1 + 997 * i };
+            struct snapshot_job read = { .type = SNAPSHOT_READ,
+                                         .file = spool.file,
+                                         .offset = i * 300007 % info.size,
+                                         .size = 1 + 997 * i };
             ck_assert_int_eq(snapshot_do(&a, &read), OK);
             ck_assert(read.bytes->size == read.size || read.offset + read.bytes->size == info.size);
             ck_assert(memcmp(read.bytes->data, all->data + read.offset, read.bytes->size) == 0);
@@ -409,8 +415,9 @@ static uint64_t walk_from(struct state_store *store, const char *start, unsigned
     uint64_t hash = store->ops->get(store, TABLE_KEYS, slice_text(start), &value);
     struct state_cursor *cursor = store->ops->cursor_open(store, TABLE_KEYS);
     for (unsigned i = 0; i < 4; i++, directions /= 2) {
-        enum err err = i > 0 ? store->ops->step(cursor, directions % 2, &key, &value)
-                             : store->ops->seek(cursor, slice_text(start), directions % 2, &key, &value);
+        enum err err =
+            i > 0 ? store->ops->step(cursor, directions % 2, &key, &value)
+                  : store->ops->seek(cursor, slice_text(start), directions % 2, &key, &value);
         hash = err == OK ? checksum(checksum(hash, key), value) : hash + err;
     }
     store->ops->cursor_close(cursor);
@@ -432,7 +439,8 @@ TEST(a_stream_is_searched_in_place_like_a_store)
         snprintf(key, sizeof key, "key%06u%s", i / 2, i % 2 == 0 ? "" : "+");
         const char *start = i == 100 ? "" : i == 101 ? "a" : key;
         for (unsigned directions = 0; directions < 16; directions++)
-            ck_assert_msg(walk_from(view, start, directions) == walk_from(a.state, start, directions),
+            ck_assert_msg(walk_from(view, start, directions) ==
+                              walk_from(a.state, start, directions),
                           "from \"%s\" in the directions %x", start, directions);
     }
     row_stream_fini(&decoder.stream);
@@ -461,7 +469,8 @@ static enum err load_state(struct state_store *received)
 {
     struct slice value;
     ck_assert_int_eq(received->ops->read_begin(received), OK);
-    ck_assert_int_eq(received->ops->get(received, TABLE_META, slice_text("applied_index"), &value), OK);
+    ck_assert_int_eq(received->ops->get(received, TABLE_META, slice_text("applied_index"), &value),
+                     OK);
     expect_slice(value, "26");
     received->ops->read_end(received);
     return load_result;
@@ -621,12 +630,13 @@ TEST(a_snapshot_has_no_trace_of_deleted_rows)
         if (i % 100 != 0)
             changes[i] = unset_text(TABLE_DELETED, names[i]);
     for (unsigned i = 0; i < LARGE; i++)
-        changes[ROWS + i] = (struct state_change) { TABLE_REVISIONS, slice_text(names[i]),
-                                                    slice_of(large, sizeof large) };
+        changes[ROWS + i] = (struct state_change){ TABLE_REVISIONS, slice_text(names[i]),
+                                                   slice_of(large, sizeof large) };
     flush(&a, changes, ROWS + LARGE);
     struct snapshot_job copy = { .type = SNAPSHOT_COPY };
     ck_assert_int_eq(snapshot_do(&a, &copy), OK);
-    struct snapshot_job read = { .type = SNAPSHOT_READ, .file = copy.file,
+    struct snapshot_job read = { .type = SNAPSHOT_READ,
+                                 .file = copy.file,
                                  .size = SNAPSHOT_CHUNK_MAX };
     ck_assert_int_eq(snapshot_do(&a, &read), OK);
     ck_assert_uint_eq(read.bytes->size, copy.info.size);

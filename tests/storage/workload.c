@@ -50,8 +50,8 @@ static struct log_job *next_job(struct log_model *model, uint64_t seed, unsigned
         model->term += 1 + some % 3;
         model->vote = some | 1;
     }
-    raft_index cut = model->last > 0 ? model->last - some % (model->last < 12 ? model->last : 12)
-                                     : 1;
+    raft_index cut =
+        model->last > 0 ? model->last - some % (model->last < 12 ? model->last : 12) : 1;
     if (what == 0) {
         job = log_job_new(0, 0);
     } else if (what == 2 || model->last + 8 >= WORKLOAD_ENTRIES_MAX) { /* a conflict */
@@ -149,8 +149,7 @@ static void on_flushed(void *arg, struct state_job *job)
     flush_free(flush);
 }
 
-static void wait_for(struct log_store *log, struct state_store *state, unsigned job,
-                     unsigned flush)
+static void wait_for(struct log_store *log, struct state_store *state, unsigned job, unsigned flush)
 {
     uint64_t count;
     for (;;) {
@@ -180,8 +179,7 @@ static void do_jobs(const struct workload *work, struct log_store *log, struct s
             atomic_store(&crash_shared->submitted, job);
             log->ops->submit(log, next);
         }
-        if (flush < work->state_to &&
-            (job >= flush * JOBS_PER_FLUSH || job == work->log_to)) {
+        if (flush < work->state_to && (job >= flush * JOBS_PER_FLUSH || job == work->log_to)) {
             struct flush *next = next_flush(state_model, work->seed, ++flush);
             atomic_store(&crash_shared->state_submitted, flush);
             state->ops->submit(state, &next->job);
@@ -207,7 +205,8 @@ void workload_run(void *arg)
     atomic_store(&crash_shared->durable, work->log_from);
     atomic_store(&crash_shared->state_submitted, work->state_from);
     atomic_store(&crash_shared->flushed, work->state_from);
-    crash_require(data_directory_open(work->dir, &identity, CHECK_NONE, &dir, message) == OK, message);
+    crash_require(data_directory_open(work->dir, &identity, CHECK_NONE, &dir, message) == OK,
+                  message);
     crash_require(log_lmdb_open(dir, &options, &log, message) == OK, message);
     crash_require(state_lmdb_open(dir, &options, &state, message) == OK, message);
     crash_shared->fail_flush = work->fail_flush;
@@ -277,9 +276,8 @@ static unsigned verify_log(const struct workload *work, const struct crash_share
     ck_assert_msg(same_log(found, model),
                   "died at step %u (%s): the log is not what it was after any of jobs %u to %u "
                   "(term %llu vote %llx last %llu)",
-                  shared->die_at, shared->where, min, max,
-                  (unsigned long long)found->boot.term, (unsigned long long)found->boot.vote,
-                  (unsigned long long)found->entries.last);
+                  shared->die_at, shared->where, min, max, (unsigned long long)found->boot.term,
+                  (unsigned long long)found->boot.vote, (unsigned long long)found->entries.last);
     free(found);
     free(model);
     return job;
@@ -315,7 +313,8 @@ static unsigned verify_state(const struct workload *work, const struct crash_sha
     if (state->ops->get(state, TABLE_META, slice_text("applied"), &text) == OK)
         for (size_t i = 0; i < text.size; i++)
             applied = applied * 10 + (unsigned)(((const char *)text.data)[i] - '0');
-    ck_assert_msg(applied >= atomic_load(&shared->flushed) && applied <= atomic_load(&shared->state_submitted),
+    ck_assert_msg(applied >= atomic_load(&shared->flushed) &&
+                      applied <= atomic_load(&shared->state_submitted),
                   "died at step %u (%s): applied %u, flushed %u, submitted %u", shared->die_at,
                   shared->where, applied, atomic_load(&shared->flushed),
                   atomic_load(&shared->state_submitted));

@@ -14,9 +14,9 @@ struct log_model {
     raft_index last;
     struct {
         raft_term term;
-        size_t size; /* of the payload */
+        size_t size;                     /* of the payload */
     } entries[WORKLOAD_ENTRIES_MAX + 1]; /* by index */
-    unsigned mark; /* text of meta "mark" */
+    unsigned mark;                       /* text of meta "mark" */
 };
 
 /* What the state is after some number of flushes. */
@@ -33,7 +33,7 @@ struct workload {
     unsigned log_from, log_to;     /* jobs numbered log_from + 1 .. log_to */
     unsigned state_from, state_to; /* flushes, likewise; one after every few jobs */
     struct storage_options options;
-    int fail_flush, fail_write;    /* as in crash_shared, once the stores are open */
+    int fail_flush, fail_write; /* as in crash_shared, once the stores are open */
     unsigned no_space;
 };
 

@@ -29,12 +29,11 @@ static const char certificate[] =
     "SQAwRgIhAMnNgv1Ut27D9HVthraY4XcuvJ7bBjY8XEZRn9QVS54sAiEA6M5QgTVS\n"
     "sgSUZTuv6wbETcMb45tO0ApdWrhUXgG0S+c=\n"
     "-----END CERTIFICATE-----\n";
-static const char key[] =
-    "-----BEGIN PRIVATE KEY-----\n"
-    "MIGHAgEAMBMGByqGSM49AgEGCCqGSM49AwEHBG0wawIBAQQgyySMoRAyab0F+DmF\n"
-    "utF1EEtvBVFKo4A5kqpVnRCO2COhRANCAATY5GbzmnTzYeNcWIHAuh/ka83byfl5\n"
-    "s39BbFydqr2WbaMMmVw616u6jW9r0X7qgbyhr3ImXk+dBBRaEtSHHH+Q\n"
-    "-----END PRIVATE KEY-----\n";
+static const char key[] = "-----BEGIN PRIVATE KEY-----\n"
+                          "MIGHAgEAMBMGByqGSM49AgEGCCqGSM49AwEHBG0wawIBAQQgyySMoRAyab0F+DmF\n"
+                          "utF1EEtvBVFKo4A5kqpVnRCO2COhRANCAATY5GbzmnTzYeNcWIHAuh/ka83byfl5\n"
+                          "s39BbFydqr2WbaMMmVw616u6jW9r0X7qgbyhr3ImXk+dBBRaEtSHHH+Q\n"
+                          "-----END PRIVATE KEY-----\n";
 
 enum { SOCKETS_MAX = 4096 };
 

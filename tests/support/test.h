@@ -30,7 +30,8 @@ struct test_settings {
     /* These run once, in the parent process: before the file's first case, and after its last. */
     void (*before_all)(void);
     void (*after_all)(void);
-    /* A case that takes longer fails.  `make check` multiplies the time by CK_TIMEOUT_MULTIPLIER. */
+    /* A case that takes longer fails.  `make check` multiplies the time by CK_TIMEOUT_MULTIPLIER.
+     */
     double timeout_s;
     /* If this is not NULL, the cases do not run, and the reason is printed. */
     const char *skip_reason;

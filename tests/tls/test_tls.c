@@ -1,8 +1,8 @@
 /* test_tls.c - which clients a TLS port accepts, before and after its files change. */
 #include "tests/support/net_tool.h"
 
-#include "tests/tls/certificates.h"
 #include "tests/support/test.h"
+#include "tests/tls/certificates.h"
 
 #include <holdfast/clock.h>
 #include <holdfast/http.h>
@@ -185,10 +185,9 @@ static struct tls_files identity(const char *name, const char *ca)
     char certificate[80], key[80];
     snprintf(certificate, sizeof certificate, "%s.crt", name);
     snprintf(key, sizeof key, "%s.key", name);
-    return (struct tls_files){ .certificate = path(certificate),
-                               .key = path(key),
-                               .ca = path(ca),
-                               .both = true };
+    return (struct tls_files){
+        .certificate = path(certificate), .key = path(key), .ca = path(ca), .both = true
+    };
 }
 
 TEST_SETTINGS(.set_up = setup, .tear_down = teardown, .timeout_s = 60);
@@ -530,7 +529,8 @@ TEST(one_read_takes_one_key_update)
         ck_assert_int_eq(tls_read(bev, buffer).status, TLS_INPUT_NEEDS_READ);
     }
     for (int i = 0; i < UPDATES; i++)
-        ck_assert(SSL_key_update(client, SSL_KEY_UPDATE_REQUESTED) && SSL_do_handshake(client) == 1);
+        ck_assert(SSL_key_update(client, SSL_KEY_UPDATE_REQUESTED) &&
+                  SSL_do_handshake(client) == 1);
     ck_assert_int_eq(ioctl(pair[0], FIONREAD, &sent), 0);
     for (int before = sent; before > 0; before = unread) {
         ck_assert_int_eq(tls_read(bev, buffer).status, TLS_INPUT_NEEDS_READ);

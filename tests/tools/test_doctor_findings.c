@@ -1,4 +1,5 @@
-/* test_doctor_findings.c - the findings that holdfast doctor derives from observations of a cluster. */
+/* test_doctor_findings.c - the findings that holdfast doctor derives from observations of a
+ * cluster. */
 #include "src/tools/doctor/doctor.h"
 #include "tests/support/test.h"
 
@@ -14,12 +15,15 @@ static void setup(void)
 {
     report = (struct report){ .out = open_memstream(&text, &size) };
     ck_assert_ptr_nonnull(report.out);
-    cluster = (struct observed_cluster){ .n_nodes = 3, .n_members = 3, .from_leader = true, .may_fail = 1 };
+    cluster = (struct observed_cluster){
+        .n_nodes = 3, .n_members = 3, .from_leader = true, .may_fail = 1
+    };
     for (unsigned i = 0; i < 3; i++) {
         struct observed_node *node = &cluster.nodes[i];
         struct observed_member *member = &cluster.members[i];
-        *node = (struct observed_node){ .responds = true, .term = 4, .applied = 90,
-                                    .clock_known = true, .clock_error_ms = 2 };
+        *node = (struct observed_node){
+            .responds = true, .term = 4, .applied = 90, .clock_known = true, .clock_error_ms = 2
+        };
         snprintf(node->id, sizeof node->id, "%u", i + 1);
         snprintf(node->name, sizeof node->name, "n%u", i + 1);
         snprintf(node->url, sizeof node->url, "http://h:800%u", i + 1);
@@ -69,8 +73,9 @@ TEST(a_healthy_cluster_has_no_findings)
 TEST(one_node_down_leaves_no_fault_tolerance)
 {
     take_down(1);
-    expect(1, 1, "problem  n2: does not answer at h:8002, and the leader cannot reach it; start it "
-                 "again");
+    expect(1, 1,
+           "problem  n2: does not answer at h:8002, and the leader cannot reach it; start it "
+           "again");
     ck_assert_ptr_nonnull(strstr(text, "warning  quorum: 2 of 3 voters are up: one more failure "
                                        "stops the cluster"));
     ck_assert_int_eq(report_end(&report), COMMAND_NOT_FOUND);
@@ -84,7 +89,8 @@ TEST(a_voter_that_cannot_catch_up_adds_no_fault_tolerance)
     strcpy(cluster.must_not_fail, "n1 or n3");
     strcpy(cluster.weaknesses, "n2 is behind");
     expect(0, 2,
-           "warning  quorum: 3 of 3 voters are up, but the cluster may stop if n1 or n3 fails, because "
+           "warning  quorum: 3 of 3 voters are up, but the cluster may stop if n1 or n3 fails, "
+           "because "
            "n2 is behind;");
 }
 
@@ -94,7 +100,8 @@ TEST(without_a_majority_there_is_no_leader)
     take_down(1);
     cluster.from_leader = false;
     strcpy(cluster.nodes[2].leader, "");
-    expect(4, 0, "problem  quorum: 1 of 3 voters is up, and a majority is 2: the cluster is unavailable");
+    expect(4, 0,
+           "problem  quorum: 1 of 3 voters is up, and a majority is 2: the cluster is unavailable");
     ck_assert_ptr_nonnull(strstr(text, "problem  leader: no leader"));
     ck_assert_ptr_nonnull(strstr(text, "none has more data than n3 at http://h:8003"));
 }
@@ -118,7 +125,8 @@ static const struct {
     { { .term = 4, .index = 90 }, { .term = 4, .index = 91 }, "state_damaged", "flags of n2 " },
 };
 
-LOOP_TEST(of_two_nodes_that_the_witness_refuses_only_one_is_to_be_recovered, 0, sizeof RECOVERIES / sizeof *RECOVERIES)
+LOOP_TEST(of_two_nodes_that_the_witness_refuses_only_one_is_to_be_recovered, 0,
+          sizeof RECOVERIES / sizeof *RECOVERIES)
 {
     take_down(0);
     cluster.from_leader = false;
@@ -130,7 +138,8 @@ LOOP_TEST(of_two_nodes_that_the_witness_refuses_only_one_is_to_be_recovered, 0, 
         strcpy(cluster.nodes[i].waits_for, "n1");
     doctor_diagnose(&report, &cluster);
     fflush(report.out);
-    ck_assert_msg(count_text("holdfast recover with") == 2 && count_text(RECOVERIES[_i].advice) == 2,
+    ck_assert_msg(count_text("holdfast recover with") == 2 &&
+                      count_text(RECOVERIES[_i].advice) == 2,
                   "expected \"%s\" in both findings of\n%s", RECOVERIES[_i].advice, text);
 }
 
@@ -140,7 +149,8 @@ static const struct {
     const char *finding;
 } SURVIVORS[] = {
     { false, false, true, "cluster: alarm split: the earlier cluster's data is on old," },
-    { false, true, true, "cluster: alarm split: two clusters accept writes: the earlier one of old " },
+    { false, true, true,
+      "cluster: alarm split: two clusters accept writes: the earlier one of old " },
     { true, false, true, "old: alarm split: this witness of an earlier cluster has no data" },
     { true, false, false, "old: this witness at h:9009 still has its data directory" },
     { false, false, false, "restore the same backup there too" },
@@ -163,15 +173,19 @@ LOOP_TEST(a_witness_with_entries_that_no_restored_node_has_is_left_over, 0, 3)
         take_down(0);
     doctor_diagnose(&report, &cluster);
     fflush(report.out);
-    ck_assert_msg(count_text("n3: this witness at h:9003 still has its data directory") == (_i == ALL_ARE_NEW),
+    ck_assert_msg(count_text("n3: this witness at h:9003 still has its data directory") ==
+                      (_i == ALL_ARE_NEW),
                   "%s", text);
 }
 
 LOOP_TEST(each_kind_of_survivor_is_one_problem, 0, sizeof SURVIVORS / sizeof *SURVIVORS)
 {
     cluster.survivors[cluster.n_survivors++] =
-        (struct survivor){ .name = "old", .raft_addr = "h:9009", .rival_addr = "h:9001",
-                           .witness = SURVIVORS[_i].witness, .has_leader = SURVIVORS[_i].has_leader,
+        (struct survivor){ .name = "old",
+                           .raft_addr = "h:9009",
+                           .rival_addr = "h:9001",
+                           .witness = SURVIVORS[_i].witness,
+                           .has_leader = SURVIVORS[_i].has_leader,
                            .rival_has_leader = SURVIVORS[_i].rival_has_leader };
     expect(1, 0, SURVIVORS[_i].finding);
 }
@@ -179,7 +193,8 @@ LOOP_TEST(each_kind_of_survivor_is_one_problem, 0, sizeof SURVIVORS / sizeof *SU
 TEST(a_node_that_only_the_doctor_command_cannot_reach_is_a_warning)
 {
     cluster.nodes[1].responds = false;
-    expect(0, 1, "warning  n2: the leader can reach it, but from here it does not answer at h:8002");
+    expect(0, 1,
+           "warning  n2: the leader can reach it, but from here it does not answer at h:8002");
 }
 
 static void fail_link(unsigned from, struct observed_link link)
@@ -189,10 +204,13 @@ static void fail_link(unsigned from, struct observed_link link)
 
 TEST(a_failed_link_between_followers_is_reported_with_its_step)
 {
-    fail_link(1, (struct observed_link){ "3", "resolve", "cannot resolve the name: no such host", "new:9003", false });
+    fail_link(1, (struct observed_link){ "3", "resolve", "cannot resolve the name: no such host",
+                                         "new:9003", false });
     ck_assert(!doctor_views_agree(&cluster));
-    expect(1, 0, "problem  n3: answers here, but n2 cannot reach it at new:9003: cannot resolve the name: no such "
-                 "host; check the name on that node's machine: getent hosts new\n");
+    expect(1, 0,
+           "problem  n3: answers here, but n2 cannot reach it at new:9003: cannot resolve the "
+           "name: no such "
+           "host; check the name on that node's machine: getent hosts new\n");
 }
 
 TEST(a_voter_that_only_the_leader_cannot_reach_is_up)
@@ -205,16 +223,20 @@ TEST(a_member_that_calls_back_is_a_warning_only_for_a_mistake)
 {
     fail_link(1, (struct observed_link){ "3", "connect", "timed out", "h:9003", true });
     ck_assert(doctor_views_agree(&cluster));
-    expect(0, 0, "note     n3: n2 cannot dial it at h:9003 (timed out); the link works, because it calls back\n");
+    expect(0, 0,
+           "note     n3: n2 cannot dial it at h:9003 (timed out); the link works, because it calls "
+           "back\n");
     strcpy(cluster.nodes[1].unreachable[0].step, "resolve");
     expect(0, 1, "it calls back; check the name on that node's machine: getent hosts h\n");
 }
 
 TEST(another_program_at_a_raft_address_is_reported)
 {
-    fail_link(1, (struct observed_link){ "3", "protocol", "another program answers", "h:9003", false });
+    fail_link(
+        1, (struct observed_link){ "3", "protocol", "another program answers", "h:9003", false });
     cluster.n_nodes = 2;
-    expect(1, 1, "n3: n2 cannot reach it at h:9003: another program answers; check its --raft-addr");
+    expect(1, 1,
+           "n3: n2 cannot reach it at h:9003: another program answers; check its --raft-addr");
 }
 
 LOOP_TEST(a_hung_disk_is_one_problem, 0, 2)
@@ -240,7 +262,8 @@ TEST(a_follower_behind_a_thin_link_is_not_stuck)
 TEST(refused_connections_to_a_node_that_is_down_are_no_further_finding)
 {
     take_down(1);
-    fail_link(0, (struct observed_link){ "2", "connect", "cannot connect: Connection refused", "h:9002", false });
+    fail_link(0, (struct observed_link){ "2", "connect", "cannot connect: Connection refused",
+                                         "h:9002", false });
     ck_assert(doctor_views_agree(&cluster));
     expect(1, 1, "problem  n2: does not answer at h:8002");
 }
@@ -297,9 +320,12 @@ TEST(a_member_restarted_with_an_empty_directory_is_reported)
     strcpy(cluster.id, "c");
     strcpy(cluster.nodes[2].cluster, "fresh");
     cluster.members[2].health = HEALTH_DOWN;
-    expect(1, 1, "problem  n3: the node at h:8003 belongs to another cluster: its --data-dir was empty, or is an old one; "
-                 "start it again with its own --data-dir; if its data is lost for good, start it with an empty "
-                 "--data-dir and --join=h:9002 --replace=n3 instead of --peers");
+    expect(1, 1,
+           "problem  n3: the node at h:8003 belongs to another cluster: its --data-dir was empty, "
+           "or is an old one; "
+           "start it again with its own --data-dir; if its data is lost for good, start it with an "
+           "empty "
+           "--data-dir and --join=h:9002 --replace=n3 instead of --peers");
 }
 
 TEST(a_node_left_in_the_old_cluster_after_recovery_is_reported)
@@ -312,7 +338,8 @@ TEST(a_node_left_in_the_old_cluster_after_recovery_is_reported)
     cluster.n_nodes = 2;
     cluster.nodes[1].leader[0] = '\0';
     expect(1, 1,
-           "problem  n2: still belongs to the old cluster old, which n1 left by a recovery or restore; "
+           "problem  n2: still belongs to the old cluster old, which n1 left by a recovery or "
+           "restore; "
            "if its majority is lost, stop "
            "it, move its data directory away, and start it with its flags, but with --join=h:9001");
     ck_assert_ptr_nonnull(strstr(text, "quorum: there is only one voter"));
@@ -366,22 +393,33 @@ TEST(an_unfinished_restore_is_explained_from_both_sides)
     cluster.from_leader = false;
     ck_assert(doctor_prefers(&restored, &cluster));
     for (int i = 1; i < 3; i++) {
-        strcpy(restored.nodes[0].waiting_for[restored.nodes[0].n_waiting_for++], cluster.members[i].raft_addr);
+        strcpy(restored.nodes[0].waiting_for[restored.nodes[0].n_waiting_for++],
+               cluster.members[i].raft_addr);
         restored.nodes[i].leader[0] = '\0';
     }
     doctor_diagnose(&report, &restored);
     fflush(report.out);
-    ck_assert_msg(strstr(text, "n1: the node at h:8001 belongs to another cluster, which was restored from a backup "
-                               "of this one; to finish that restore, stop all members") != NULL, "%s", text);
-    ck_assert_msg(strstr(text, "n2: the node at h:8002 belongs to another cluster; stop it, move its data directory "
-                               "away, and restore the same backup") != NULL, "%s", text);
+    ck_assert_msg(
+        strstr(
+            text,
+            "n1: the node at h:8001 belongs to another cluster, which was restored from a backup "
+            "of this one; to finish that restore, stop all members") != NULL,
+        "%s", text);
+    ck_assert_msg(
+        strstr(
+            text,
+            "n2: the node at h:8002 belongs to another cluster; stop it, move its data directory "
+            "away, and restore the same backup") != NULL,
+        "%s", text);
 }
 
 TEST(bootstrap_needs_all_initial_members)
 {
     set_bootstrapping();
     take_down(2);
-    expect(2, 0, "problem  leader: no leader yet: a new cluster forms once all of its initial members have started");
+    expect(2, 0,
+           "problem  leader: no leader yet: a new cluster forms once all of its initial members "
+           "have started");
     ck_assert_ptr_nonnull(strstr(text, "problem  n3: does not answer at h:8003; start it\n"));
     ck_assert_ptr_null(strstr(text, "quorum"));
 }
@@ -398,8 +436,9 @@ TEST(a_backup_must_be_restored_on_every_node)
     other = cluster;
     strcpy(other.id, cluster.nodes[1].cluster);
     ck_assert(doctor_prefers(&cluster, &other) && !doctor_prefers(&other, &cluster));
-    expect(3, 0, "problem  n3: the node at h:8003 belongs to another cluster; "
-                 "stop it, move its data directory away, and restore the same backup there too");
+    expect(3, 0,
+           "problem  n3: the node at h:8003 belongs to another cluster; "
+           "stop it, move its data directory away, and restore the same backup there too");
 }
 
 TEST(a_joint_configuration_needs_a_majority_of_the_new_voters)
@@ -478,8 +517,9 @@ TEST(mixed_versions_and_a_single_voter_are_warnings)
 
 TEST(status_and_info_responses_are_parsed)
 {
-    const char status[] = "{\"id\":\"9\",\"name\":\"n9\",\"state\":\"leader\",\"term\":7,\"commit_index\":5,"
-                          "\"time_ms\":10500,\"snapshot_fetch\":null,\"alarms\":[\"a\",\"b\"]}";
+    const char status[] =
+        "{\"id\":\"9\",\"name\":\"n9\",\"state\":\"leader\",\"term\":7,\"commit_index\":5,"
+        "\"time_ms\":10500,\"snapshot_fetch\":null,\"alarms\":[\"a\",\"b\"]}";
     const char info[] =
         "{\"from_leader\":true,\"members\":[{\"id\":\"9\",\"role\":\"voter\",\"lag\":3,"
         "\"health\":\"hung\"}]}";
@@ -503,9 +543,10 @@ TEST(json_findings_preserve_every_byte)
     report_finding(&report, FINDING_WARNING, "log", "do \"it\"", "line\nof %d", 7);
     report_finding(&report, FINDING_OK, "log", "", "\xff");
     fflush(report.out);
-    ck_assert_str_eq(text, "{\"severity\":\"warning\",\"about\":\"log\",\"finding\":\"line\\nof 7\","
-                           "\"todo\":\"do \\\"it\\\"\"}\n"
-                           "{\"severity\":\"ok\",\"about\":\"log\",\"finding_b64\":\"/w==\"}\n");
+    ck_assert_str_eq(text,
+                     "{\"severity\":\"warning\",\"about\":\"log\",\"finding\":\"line\\nof 7\","
+                     "\"todo\":\"do \\\"it\\\"\"}\n"
+                     "{\"severity\":\"ok\",\"about\":\"log\",\"finding_b64\":\"/w==\"}\n");
 }
 
 TEST(a_defragmentation_is_suggested_for_64_mib_and_half_of_the_files)
@@ -515,8 +556,9 @@ TEST(a_defragmentation_is_suggested_for_64_mib_and_half_of_the_files)
         cluster.nodes[i].file_bytes = mib[i][0] << 20;
         cluster.nodes[i].unused_bytes = mib[i][1] << 20;
     }
-    expect(0, 1, "n2: 64.0 MiB of the 128.0 MiB in its files are unused; unless the data will grow "
-                 "again: holdfast defrag\n");
+    expect(0, 1,
+           "n2: 64.0 MiB of the 128.0 MiB in its files are unused; unless the data will grow "
+           "again: holdfast defrag\n");
 }
 
 /* The node that knows of the latest backup counts. */

@@ -84,15 +84,33 @@ static void write_entry(bool json, raft_index index, enum raft_kind kind, struct
 TEST(conditions_are_shown)
 {
     const struct kv_op ops[] = {
-        { .type = KV_SET, .condition = CONDITION_REVISION, .revision = 0, .key = slice_text("new"), .value = slice_text("v") },
-        { .type = KV_SET, .condition = CONDITION_REVISION, .revision = 5, .key = slice_text("old"), .value = slice_text("v") },
-        { .type = KV_DELETE, .condition = CONDITION_EXISTS, .revision = 0, .key = slice_text("there"), .value = slice_of(NULL, 0) },
-        { .type = KV_DELETE, .scope = SCOPE_PREFIX, .condition = CONDITION_NONE, .revision = 0, .key = slice_text("all/"), .value = slice_of(NULL, 0) },
+        { .type = KV_SET,
+          .condition = CONDITION_REVISION,
+          .revision = 0,
+          .key = slice_text("new"),
+          .value = slice_text("v") },
+        { .type = KV_SET,
+          .condition = CONDITION_REVISION,
+          .revision = 5,
+          .key = slice_text("old"),
+          .value = slice_text("v") },
+        { .type = KV_DELETE,
+          .condition = CONDITION_EXISTS,
+          .revision = 0,
+          .key = slice_text("there"),
+          .value = slice_of(NULL, 0) },
+        { .type = KV_DELETE,
+          .scope = SCOPE_PREFIX,
+          .condition = CONDITION_NONE,
+          .revision = 0,
+          .key = slice_text("all/"),
+          .value = slice_of(NULL, 0) },
     };
     struct blob *command = command_encode_program(ops, 4);
     struct slice payload = blob_slice(command);
     write_entry(false, 12, RAFT_DATA, payload);
-    expect("12        term 7    program   2026-11-24T02:51:54.009Z       93 B  set \"new\" = 1 B \"v\" if "
+    expect("12        term 7    program   2026-11-24T02:51:54.009Z       93 B  set \"new\" = 1 B "
+           "\"v\" if "
            "absent; set \"old\" = 1 B \"v\" if at revision 5; delete \"there\" if it exists; "
            "delete-prefix \"all/\"\n");
     write_entry(true, 12, RAFT_DATA, payload);
@@ -107,23 +125,40 @@ TEST(conditions_are_shown)
 TEST(transactions_are_shown_with_both_branches)
 {
     const struct kv_op ops[] = {
-        { .type = KV_GUARD, .aspect = ASPECT_EXISTS, .relation = RELATION_EQ, .key = slice_text("lock") },
-        { .type = KV_GUARD, .scope = SCOPE_PREFIX, .aspect = ASPECT_REVISION, .relation = RELATION_LTE, .number = 60, .key = slice_text("app/") },
-        { .type = KV_GUARD, .aspect = ASPECT_VALUE, .relation = RELATION_NE, .key = slice_text("b"), .value = slice_text("x") },
+        { .type = KV_GUARD,
+          .aspect = ASPECT_EXISTS,
+          .relation = RELATION_EQ,
+          .key = slice_text("lock") },
+        { .type = KV_GUARD,
+          .scope = SCOPE_PREFIX,
+          .aspect = ASPECT_REVISION,
+          .relation = RELATION_LTE,
+          .number = 60,
+          .key = slice_text("app/") },
+        { .type = KV_GUARD,
+          .aspect = ASPECT_VALUE,
+          .relation = RELATION_NE,
+          .key = slice_text("b"),
+          .value = slice_text("x") },
         { .type = KV_ADD, .number = UINT64_MAX, .key = slice_text("n") },
         { .type = KV_GET, .scope = SCOPE_PREFIX, .number = 9, .key = slice_text("l/") },
     };
     struct blob *command = command_encode_txn(ops, 3, 1, 1);
     write_entry(false, 12, RAFT_DATA, blob_slice(command));
-    expect("12        term 7    program   2026-11-24T02:51:54.009Z      135 B  skip 4 unless \"lock\" is absent; "
-           "skip 3 unless each \"app/\" revision <= 60; skip 2 unless \"b\" value != \"x\"; add \"n\" -1; "
+    expect("12        term 7    program   2026-11-24T02:51:54.009Z      135 B  skip 4 unless "
+           "\"lock\" is absent; "
+           "skip 3 unless each \"app/\" revision <= 60; skip 2 unless \"b\" value != \"x\"; add "
+           "\"n\" -1; "
            "skip 1; list \"l/\"\n");
     write_entry(true, 12, RAFT_DATA, blob_slice(command));
     expect("{\"index\":12,\"kind\":\"program\",\"size\":135,\"term\":7,\"time_ms\":1795488714009,"
            "\"time\":\"2026-11-24T02:51:54.009Z\",\"ops\":["
-           "{\"op\":\"guard\",\"key\":\"lock\",\"skip\":4,\"aspect\":\"exists\",\"relation\":\"=\",\"number\":0},"
-           "{\"op\":\"guard\",\"prefix\":\"app/\",\"skip\":3,\"aspect\":\"revision\",\"relation\":\"<=\",\"number\":60},"
-           "{\"op\":\"guard\",\"key\":\"b\",\"skip\":2,\"aspect\":\"value\",\"relation\":\"!=\",\"value\":\"x\"},"
+           "{\"op\":\"guard\",\"key\":\"lock\",\"skip\":4,\"aspect\":\"exists\",\"relation\":\"=\","
+           "\"number\":0},"
+           "{\"op\":\"guard\",\"prefix\":\"app/"
+           "\",\"skip\":3,\"aspect\":\"revision\",\"relation\":\"<=\",\"number\":60},"
+           "{\"op\":\"guard\",\"key\":\"b\",\"skip\":2,\"aspect\":\"value\",\"relation\":\"!=\","
+           "\"value\":\"x\"},"
            "{\"op\":\"add\",\"key\":\"n\",\"by\":-1},{\"op\":\"skip\",\"skip\":1},"
            "{\"op\":\"list\",\"prefix\":\"l/\",\"limit\":9}]}\n");
     blob_unref(command);
@@ -131,7 +166,8 @@ TEST(transactions_are_shown_with_both_branches)
 
 TEST(configurations_are_shown_with_pending_changes)
 {
-    struct configuration c = { .members = { .n = 3, .joint = true, .version = CLUSTER_VERSION_FIRST } };
+    struct configuration c = { .members = {
+                                   .n = 3, .joint = true, .version = CLUSTER_VERSION_FIRST } };
     const struct raft_member members[] = { { 1, true, true, false, false, 11 },
                                            { 2, false, true, true, false, 12 },
                                            { 3, false, false, false, false, 0 } };
@@ -142,16 +178,18 @@ TEST(configurations_are_shown_with_pending_changes)
     struct blob *blob = configuration_encode(&c);
     write_entry(false, 1, RAFT_MEMBERS, blob_slice(blob));
     fflush(out);
-    ck_assert_ptr_nonnull(strstr(text, "joint: 0000000000000001 n1:9001 voter old-voter, "
-                                       "0000000000000002 n2:9001 leaving old-voter, "
-                                       "0000000000000003 n3:9001 learner replaces 0000000000000001\n"));
+    ck_assert_ptr_nonnull(strstr(text,
+                                 "joint: 0000000000000001 n1:9001 voter old-voter, "
+                                 "0000000000000002 n2:9001 leaving old-voter, "
+                                 "0000000000000003 n3:9001 learner replaces 0000000000000001\n"));
     blob_unref(blob);
 }
 
 TEST(corrupt_and_unknown_records_are_marked)
 {
     write_entry(false, 13, RAFT_DATA, slice_text("?"));
-    expect("13        term 7    unknown   2026-11-24T02:51:54.009Z       33 B  a command unknown to this "
+    expect("13        term 7    unknown   2026-11-24T02:51:54.009Z       33 B  a command unknown "
+           "to this "
            "version; it changes nothing\n"
            "13        term -    damaged   -                              33 B  does not match its "
            "checksum\n");
@@ -160,39 +198,51 @@ TEST(corrupt_and_unknown_records_are_marked)
            "\"time\":\"2026-11-24T02:51:54.009Z\"}\n"
            "{\"index\":13,\"kind\":\"damaged\",\"size\":32,\"damaged\":true}\n");
     /* The checksum matches, but the row is malformed. */
-    const struct readonly_item item = { .table = TABLE_MEMBERS, .key = slice_text("k"),
-                                    .content = slice_text("short") };
+    const struct readonly_item item = { .table = TABLE_MEMBERS,
+                                        .key = slice_text("k"),
+                                        .content = slice_text("short") };
     inspect_write_item(out, true, &item);
     expect("{\"table\":\"members\",\"key\":\"k\",\"size\":5,\"damaged\":true}\n");
 }
 
 TEST(roles_and_tokens_are_shown_without_secrets)
 {
-    struct auth_token token = { .id = 0xab, .name = slice_text("billing"), .expires_ms = 1795488714009,
-                                .n_roles = 1, .roles = { slice_text("app") } };
+    struct auth_token token = { .id = 0xab,
+                                .name = slice_text("billing"),
+                                .expires_ms = 1795488714009,
+                                .n_roles = 1,
+                                .roles = { slice_text("app") } };
     static struct auth_role role;
-    role = (struct auth_role){ .name = slice_text("app"), .n = 3,
-                               .permissions = { { GRANT_PREFIX, ACCESS_READ, .key = slice_text("app/") },
-                                                { GRANT_KEY, ACCESS_WRITE, .key = slice_text("n") },
-                                                { .scope = GRANT_ADMIN, .areas = AREA_MEMBERS | AREA_BACKUP } } };
+    role = (struct auth_role){
+        .name = slice_text("app"),
+        .n = 3,
+        .permissions = { { GRANT_PREFIX, ACCESS_READ, .key = slice_text("app/") },
+                         { GRANT_KEY, ACCESS_WRITE, .key = slice_text("n") },
+                         { .scope = GRANT_ADMIN, .areas = AREA_MEMBERS | AREA_BACKUP } }
+    };
     memset(token.digest, 'S', sizeof token.digest);
     struct blob *made[] = { command_encode_role(&role), command_encode_token(&token) };
     struct blob *as = command_encode_as_user(7, 0, blob_slice(made[1]));
     write_entry(false, 1, RAFT_DATA, blob_slice(as));
-    expect("1         term 7    auth      2026-11-24T02:51:54.009Z      113 B  by token 0000000000000007: set "
+    expect("1         term 7    auth      2026-11-24T02:51:54.009Z      113 B  by token "
+           "0000000000000007: set "
            "token 00000000000000ab billing: app  expires 2026-11-24T02:51:54.009Z\n");
     const struct readonly_item items[] = {
         { .table = TABLE_AUTH, .key = slice_text("rapp"), .content = blob_slice(made[0]) },
         { .table = TABLE_AUTH, .key = slice_text("t12345678"), .content = blob_slice(made[1]) },
-        { .table = TABLE_AUTH, .key = slice_text("c"), .content = slice_of("\0\0\1\xa2\x0a\x91\x15\x19", 8) },
+        { .table = TABLE_AUTH,
+          .key = slice_text("c"),
+          .content = slice_of("\0\0\1\xa2\x0a\x91\x15\x19", 8) },
     };
     inspect_write_item(out, false, &items[0]);
     expect("role app: read prefix \"app/\"; write key \"n\"; admin members,backup\n");
     inspect_write_item(out, true, &items[0]);
-    expect("{\"table\":\"auth\",\"role\":\"app\",\"permissions\":[{\"prefix\":\"app/\",\"access\":\"read\"},"
+    expect("{\"table\":\"auth\",\"role\":\"app\",\"permissions\":[{\"prefix\":\"app/"
+           "\",\"access\":\"read\"},"
            "{\"key\":\"n\",\"access\":\"write\"},{\"admin\":[\"members\",\"backup\"]}]}\n");
     inspect_write_item(out, true, &items[1]);
-    expect("{\"table\":\"auth\",\"id\":\"00000000000000ab\",\"name\":\"billing\",\"certificate\":false,"
+    expect("{\"table\":\"auth\",\"id\":\"00000000000000ab\",\"name\":\"billing\",\"certificate\":"
+           "false,"
            "\"roles\":[\"app\"],\"expires\":\"2026-11-24T02:51:54.009Z\"}\n");
     inspect_write_item(out, false, &items[2]);
     fflush(out);

@@ -20,7 +20,8 @@ static const char *const malformed[] = {
 
 LOOP_TEST(a_header_is_written_as_it_was_read, 0, 2)
 {
-    const char *header = _i == 0 ? "00-" TRACE_ID "-" SPAN_ID "-00" : "00-" TRACE_ID "-" SPAN_ID "-01";
+    const char *header =
+        _i == 0 ? "00-" TRACE_ID "-" SPAN_ID "-00" : "00-" TRACE_ID "-" SPAN_ID "-01";
     struct trace_context context;
     char written[TRACE_PARENT_SIZE + 1];
 

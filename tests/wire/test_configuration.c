@@ -61,13 +61,16 @@ TEST(configurations_round_trip)
 {
     struct configuration one = sample();
     expect_round_trip(&one);
-    one = (struct configuration){ .members = { .n = 1, .version = CLUSTER_VERSION_FIRST, .at = { one.members.at[2] } } };
+    one = (struct configuration){
+        .members = { .n = 1, .version = CLUSTER_VERSION_FIRST, .at = { one.members.at[2] } }
+    };
     memset(one.raft_addr[0], 'a', ADDRESS_MAX);
     memcpy(one.raft_addr[0] + ADDRESS_MAX - 2, ":1", 2);
     expect_round_trip(&one);
     one.members.n = MEMBERS_MAX; /* as many as there may be, as long as they may be */
     for (uint32_t i = 1; i < MEMBERS_MAX; i++) {
-        one.members.at[i] = (struct raft_member){ .id = i + 1, .voter = i < VOTERS_MAX, .incarnation = i };
+        one.members.at[i] =
+            (struct raft_member){ .id = i + 1, .voter = i < VOTERS_MAX, .incarnation = i };
         memcpy(one.raft_addr[i], one.raft_addr[0], sizeof one.raft_addr[0]);
     }
     expect_round_trip(&one);
@@ -104,25 +107,57 @@ TEST(a_configuration_record_round_trips)
 static void make_invalid(struct configuration *c, int how)
 {
     switch (how) {
-    case 0: c->members.n = 0; break;
-    case 1: c->members.n = MEMBERS_MAX + 1; break;
-    case 2: c->members.joint = false; break;                   /* with old voters */
-    case 3: c->members.at[0].old_voter = c->members.at[1].old_voter = false; break;
-    case 4: c->members.at[0].voter = c->members.at[2].voter = false; break; /* nobody votes */
-    case 5: c->members.at[1].voter = true; break;              /* leaves and votes */
-    case 6: c->members.at[3].id = 1; break;                    /* twice */
-    case 7: c->members.at[3].id = 0; break;
-    case 8: c->raft_addr[2][0] = '\0'; break;
-    case 9: strcpy(c->raft_addr[2], "no port"); break;
-    case 10: c->stays[0] = true; break;                        /* a voter that stays a learner */
-    case 11: c->replaces[3] = 4; break;                        /* itself */
-    case 12: c->replaces[2] = 1; break;                        /* a voter has done it already */
-    case 13: c->members.version = CLUSTER_VERSION_FIRST - 1; break;
-    case 14: c->members.at[0].witness = true; break;           /* the old voters have no data */
-    case 15: c->members.at[1].voter = c->members.at[2].witness = true, c->members.at[1].leaving = false; break;
+    case 0:
+        c->members.n = 0;
+        break;
+    case 1:
+        c->members.n = MEMBERS_MAX + 1;
+        break;
+    case 2:
+        c->members.joint = false;
+        break; /* with old voters */
+    case 3:
+        c->members.at[0].old_voter = c->members.at[1].old_voter = false;
+        break;
+    case 4:
+        c->members.at[0].voter = c->members.at[2].voter = false;
+        break; /* nobody votes */
+    case 5:
+        c->members.at[1].voter = true;
+        break; /* leaves and votes */
+    case 6:
+        c->members.at[3].id = 1;
+        break; /* twice */
+    case 7:
+        c->members.at[3].id = 0;
+        break;
+    case 8:
+        c->raft_addr[2][0] = '\0';
+        break;
+    case 9:
+        strcpy(c->raft_addr[2], "no port");
+        break;
+    case 10:
+        c->stays[0] = true;
+        break; /* a voter that stays a learner */
+    case 11:
+        c->replaces[3] = 4;
+        break; /* itself */
+    case 12:
+        c->replaces[2] = 1;
+        break; /* a voter has done it already */
+    case 13:
+        c->members.version = CLUSTER_VERSION_FIRST - 1;
+        break;
+    case 14:
+        c->members.at[0].witness = true;
+        break; /* the old voters have no data */
+    case 15:
+        c->members.at[1].voter = c->members.at[2].witness = true, c->members.at[1].leaving = false;
+        break;
     default:
         c->members.n = MEMBERS_MAX;
-        for (uint32_t i = 4; i < MEMBERS_MAX; i++) {           /* eight voters */
+        for (uint32_t i = 4; i < MEMBERS_MAX; i++) { /* eight voters */
             c->members.at[i] = (struct raft_member){ .id = 100 + i, .voter = i < 10 };
             strcpy(c->raft_addr[i], "a:1");
         }
@@ -191,8 +226,8 @@ TEST(hostile_bytes_are_refused_or_reencode_identically)
     for (int round = 0; round < 200000; round++) {
         memcpy(work, blob->data, blob->size);
         for (uint64_t changes = next_random(&seed) % 3; changes < 3; changes++)
-            work[next_random(&seed) % blob->size] = (unsigned char)(
-                next_random(&seed) >> (next_random(&seed) % 64));
+            work[next_random(&seed) % blob->size] =
+                (unsigned char)(next_random(&seed) >> (next_random(&seed) % 64));
         if (feed(slice_of(work, blob->size)))
             accepted++;
         else
@@ -222,7 +257,8 @@ static bool feed_roster(struct slice bytes)
 TEST(a_roster_round_trips_and_damaged_ones_stay_within_their_bytes)
 {
     static const unsigned char empty_parts[12 + 4 * (MEMBERS_MAX + 1)];
-    struct blob *blob = roster_encode(&(struct roster){ 7, slice_text("abc"), 1, { slice_text("de") } });
+    struct blob *blob =
+        roster_encode(&(struct roster){ 7, slice_text("abc"), 1, { slice_text("de") } });
     expect_hex(blob_slice(blob), "070000000000000003000000616263020000006465");
     for (size_t size = 0; size <= blob->size; size++)
         ck_assert(feed_roster(slice_of(blob->data, size)) == (size == 15 || size == blob->size));
@@ -265,10 +301,14 @@ static void expect_change(const struct member_change *change)
 
 TEST(membership_changes_round_trip)
 {
-    expect_change(&(struct member_change){ .type = MEMBER_ADD, .id = 5, .stay_learner = true,
-                                           .raft_addr = "a:1", .incarnation = 77 });
-    expect_change(&(struct member_change){ .type = MEMBER_REPLACE, .id = 5, .new_id = UINT64_MAX,
-                                           .raft_addr = "[::1]:65535", .force = true, .witness = true });
+    expect_change(&(struct member_change){
+        .type = MEMBER_ADD, .id = 5, .stay_learner = true, .raft_addr = "a:1", .incarnation = 77 });
+    expect_change(&(struct member_change){ .type = MEMBER_REPLACE,
+                                           .id = 5,
+                                           .new_id = UINT64_MAX,
+                                           .raft_addr = "[::1]:65535",
+                                           .force = true,
+                                           .witness = true });
     expect_change(&(struct member_change){ .type = MEMBER_LEAD });
     expect_change(&(struct member_change){ .type = MEMBER_FINALIZE });
 }

@@ -2,8 +2,8 @@
  * refused. */
 #include <holdfast/formats.h>
 
-#include "wire_fixture.h"
 #include "tests/support/test.h"
+#include "wire_fixture.h"
 
 static struct frame_scratch scratch;
 
@@ -163,7 +163,8 @@ TEST(extreme_values_round_trip)
     frame.raft.msg.vote.transfer = true;
     expect_same_again(&frame);
 
-    frame = sample_msg(RAFT_VOTE_REPLY); /* a pre-vote refused by a server that never saw an election */
+    frame =
+        sample_msg(RAFT_VOTE_REPLY); /* a pre-vote refused by a server that never saw an election */
     frame.raft.msg.term = 0;
     frame.raft.msg.vote_reply.pre = true;
     expect_same_again(&frame);
@@ -177,7 +178,8 @@ TEST(extreme_values_round_trip)
     frame.raft.msg.heartbeat.fewer_copies = frame.raft.msg.heartbeat.bypassed = true;
     expect_same_again(&frame);
 
-    frame = (struct frame){ .type = FRAME_REPORT_REPLY, .report_reply.roster = slice_text("roster") };
+    frame =
+        (struct frame){ .type = FRAME_REPORT_REPLY, .report_reply.roster = slice_text("roster") };
     expect_same_again(&frame);
 
     frame = (struct frame){ .type = FRAME_FORWARD, .request = 1 };
@@ -196,8 +198,9 @@ TEST(extreme_values_round_trip)
     frame.info_reply.may_fail = 3;
     for (uint64_t i = 0; i < MEMBERS_MAX; i++)
         frame.info_reply.members[i] =
-            (struct info_member){ i + 1, UINT64_MAX, i, i % 2 == 0, i % HEALTHS, i % 3 == 0, i % 5 == 0,
-                                  (uint16_t)(1u << i), (uint16_t)i };
+            (struct info_member){ i + 1,      UINT64_MAX,          i,
+                                  i % 2 == 0, i % HEALTHS,         i % 3 == 0,
+                                  i % 5 == 0, (uint16_t)(1u << i), (uint16_t)i };
     expect_same_again(&frame);
 }
 
@@ -257,15 +260,15 @@ TEST(inconsistent_appends_are_refused)
         { 10, 3, 5, 11, 0, { 0 } },
     };
     static const struct append bad[] = {
-        { 10, 3, 5, 12, 1, { 3 } },          /* a record of another index */
-        { 10, 3, 5, 11, 1, { 2 } },          /* a term below prev's */
-        { 10, 3, 5, 11, 2, { 4, 3 } },       /* terms that fall */
-        { 10, 3, 5, 11, 1, { 6 } },          /* a term above the leader's */
-        { 10, 6, 5, 11, 0, { 0 } },          /* prev's term above the leader's */
-        { 10, 0, 5, 11, 0, { 0 } },          /* an entry without a term (B21) */
-        { 0, 3, 5, 1, 0, { 0 } },            /* a term without an entry */
-        { 0, 0, 0, 1, 0, { 0 } },            /* a leader of no term */
-        { UINT64_MAX, 3, 5, 0, 0, { 0 } },   /* indexes that would wrap */
+        { 10, 3, 5, 12, 1, { 3 } },        /* a record of another index */
+        { 10, 3, 5, 11, 1, { 2 } },        /* a term below prev's */
+        { 10, 3, 5, 11, 2, { 4, 3 } },     /* terms that fall */
+        { 10, 3, 5, 11, 1, { 6 } },        /* a term above the leader's */
+        { 10, 6, 5, 11, 0, { 0 } },        /* prev's term above the leader's */
+        { 10, 0, 5, 11, 0, { 0 } },        /* an entry without a term (B21) */
+        { 0, 3, 5, 1, 0, { 0 } },          /* a term without an entry */
+        { 0, 0, 0, 1, 0, { 0 } },          /* a leader of no term */
+        { UINT64_MAX, 3, 5, 0, 0, { 0 } }, /* indexes that would wrap */
     };
     for (size_t i = 0; i < sizeof good / sizeof good[0]; i++)
         ck_assert_msg(decode_append(&good[i]) == OK, "good append %zu", i);
@@ -418,11 +421,14 @@ static const char *const GOLDEN[SAMPLE_FRAMES] = {
 };
 
 /* A released program calls a frame damaged if it has another layout, or a value that it does not
- * know.  So these bytes and numbers stay; a change takes a new type (HACKING.md, "Change a format"). */
+ * know.  So these bytes and numbers stay; a change takes a new type (HACKING.md, "Change a
+ * format"). */
 _Static_assert(HEALTHS == 11 && DEGRADATIONS == 3 && MEMBERS_MAX == 16 && RAFT_BATCH_MAX == 1024 &&
-               CHANGE_WHY_MAX == 400 && SNAPSHOT_CHUNK_MAX == 1024 * 1024 && PEER_BODY_MAX == 12 * 1024 * 1024,
+                   CHANGE_WHY_MAX == 400 && SNAPSHOT_CHUNK_MAX == 1024 * 1024 &&
+                   PEER_BODY_MAX == 12 * 1024 * 1024,
                "the previous release would refuse such frames");
-_Static_assert(FRAME_VERSION_NEWEST > 9 || FRAME_TYPE_LAST == 18, "a new type needs a new frame version");
+_Static_assert(FRAME_VERSION_NEWEST > 9 || FRAME_TYPE_LAST == 18,
+               "a new type needs a new frame version");
 
 TEST(frames_match_the_golden_bytes)
 {

@@ -182,15 +182,14 @@ TEST(wrong_lengths_are_refused)
             for (int b = 0; b < 4; b++)
                 work[8 + b] = (unsigned char)(size >> (8 * b));
             forge(work, size < blob->size ? size : blob->size);
-            ck_assert_int_eq(feed_frame(slice_of(work, blob->size)),
-                             samples.frames[i].type == FRAME_FORWARD &&
-                                     size >= 41 + samples.frames[i].forward.trace.size &&
-                                     size < blob->size
-                                 ? OK /* a shorter command is a frame too */
-                             : samples.frames[i].type == FRAME_FORWARD_REPLY && size >= 33 &&
-                                     size < blob->size
-                                 ? OK
-                                 : ERR_CORRUPT);
+            ck_assert_int_eq(
+                feed_frame(slice_of(work, blob->size)),
+                samples.frames[i].type == FRAME_FORWARD &&
+                        size >= 41 + samples.frames[i].forward.trace.size && size < blob->size
+                    ? OK /* a shorter command is a frame too */
+                : samples.frames[i].type == FRAME_FORWARD_REPLY && size >= 33 && size < blob->size
+                    ? OK
+                    : ERR_CORRUPT);
         }
         free(work);
         blob_unref(blob);

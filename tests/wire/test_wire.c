@@ -116,13 +116,17 @@ TEST(the_largest_programs_round_trip)
     memset(key, 0xff, sizeof key);
     for (size_t i = 0; i < sizeof value; i++)
         value[i] = (unsigned char)i;
-    ops[0] = (struct kv_op){ .type = KV_SET, .key = slice_of(key, KEY_SIZE_MAX),
+    ops[0] = (struct kv_op){ .type = KV_SET,
+                             .key = slice_of(key, KEY_SIZE_MAX),
                              .value = slice_of(value, sizeof value) };
-    ops[1] = (struct kv_op){ .type = KV_DELETE, .scope = SCOPE_RANGE, .key = ops[0].key,
+    ops[1] = (struct kv_op){ .type = KV_DELETE,
+                             .scope = SCOPE_RANGE,
+                             .key = ops[0].key,
                              .end = slice_of(key, KEY_SIZE_MAX + 1) };
     expect_ops(ops, 2);
     for (int i = 0; i < PROGRAM_OPS_MAX; i++)
-        ops[i] = (struct kv_op){ .type = KV_SET, .key = slice_of(key, 500),
+        ops[i] = (struct kv_op){ .type = KV_SET,
+                                 .key = slice_of(key, 500),
                                  .value = slice_of(value, 500) };
     expect_ops(ops, PROGRAM_OPS_MAX);
 }
@@ -146,21 +150,31 @@ TEST(malformed_programs_are_refused)
     struct kv_op get = { .type = KV_GET, .key = key };
     struct kv_op add = { .type = KV_ADD, .key = key, .number = 1 };
     struct kv_op view = { .type = KV_GET, .key = key, .deferrable = true };
-    struct { struct kv_op op; size_t at; unsigned char byte; } cases[] = {
-        { set, 0, 0 },   { set, 0, 99 }, /* unknown commands */
-        { set, 1, 0 },   { set, 1, 2 },  /* a write that claims to be read-only */
-        { get, 1, 1 },                   /* and the reverse */
-        { set, 2, 0 },   { set, 2, 2 },  /* an operation too many, or too few */
+    struct {
+        struct kv_op op;
+        size_t at;
+        unsigned char byte;
+    } cases[] = {
+        { set, 0, 0 },
+        { set, 0, 99 }, /* unknown commands */
+        { set, 1, 0 },
+        { set, 1, 2 }, /* a write that claims to be read-only */
+        { get, 1, 1 }, /* and the reverse */
+        { set, 2, 0 },
+        { set, 2, 2 }, /* an operation too many, or too few */
         { set, 3, 4 },
-        { set, 4, 0 },   { set, 4, 7 },  /* unknown operations */
-        { set, 4, KV_DELETE },           /* a delete with a value */
-        { get, 4, KV_GET | 3 << 4 },     /* an unknown scope */
-        { get, 4, KV_GET | 3 << 6 },     /* an unknown condition */
-        { get, 6, 0 },   { get, 6, 4 },  /* an empty key, one beyond the end */
-        { set, 8, 4 },   { set, 8, 6 },  /* values that leave a byte, or lack one */
-        { add, 12, 0 },                  /* a field that is present but zero */
-        { view, 13, 0 },                 /* the same for the options */
-        { view, 13, 0x14 },              /* an unknown option */
+        { set, 4, 0 },
+        { set, 4, 7 },               /* unknown operations */
+        { set, 4, KV_DELETE },       /* a delete with a value */
+        { get, 4, KV_GET | 3 << 4 }, /* an unknown scope */
+        { get, 4, KV_GET | 3 << 6 }, /* an unknown condition */
+        { get, 6, 0 },
+        { get, 6, 4 }, /* an empty key, one beyond the end */
+        { set, 8, 4 },
+        { set, 8, 6 },      /* values that leave a byte, or lack one */
+        { add, 12, 0 },     /* a field that is present but zero */
+        { view, 13, 0 },    /* the same for the options */
+        { view, 13, 0x14 }, /* an unknown option */
     };
     ck_assert_int_eq(decode_changed(set, 4, KV_SET), OK);
     ck_assert_int_eq(decode_changed(add, 12, 2), OK);
@@ -208,10 +222,21 @@ TEST(unused_fields_and_invalid_operands_are_refused)
         { .type = KV_GUARD, .key = a, .aspect = ASPECT_COUNT + 1, .relation = RELATION_EQ },
         { .type = KV_GUARD, .key = a, .aspect = ASPECT_LEASE, .relation = RELATION_GTE + 1 },
         { .type = KV_GUARD, .key = a, .aspect = ASPECT_EXISTS, .relation = RELATION_LT },
-        { .type = KV_GUARD, .key = a, .aspect = ASPECT_EXISTS, .relation = RELATION_EQ, .number = 2 },
-        { .type = KV_GUARD, .key = a, .aspect = ASPECT_VALUE, .relation = RELATION_EQ, .number = 1 },
+        { .type = KV_GUARD,
+          .key = a,
+          .aspect = ASPECT_EXISTS,
+          .relation = RELATION_EQ,
+          .number = 2 },
+        { .type = KV_GUARD,
+          .key = a,
+          .aspect = ASPECT_VALUE,
+          .relation = RELATION_EQ,
+          .number = 1 },
         { .type = KV_GUARD, .key = a, .aspect = ASPECT_LEASE, .relation = RELATION_EQ, .value = a },
-        { .type = KV_GUARD, .key = a, .aspect = ASPECT_LEASE, .relation = RELATION_EQ,
+        { .type = KV_GUARD,
+          .key = a,
+          .aspect = ASPECT_LEASE,
+          .relation = RELATION_EQ,
           .holds_if_empty = true },
         { .type = KV_SKIP, .key = a },
         { .type = KV_SKIP, .skip = 1 }, /* beyond the end */
@@ -257,25 +282,26 @@ TEST(encoders_reject_invalid_input_without_asserting)
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         for (uint32_t j = 0; j < cases[i].n; j++)
-            ops[j] = (struct kv_op) { .type = KV_SET,
-                                      .key = slice_of(bytes, cases[i].key),
-                                      .value = slice_of(bytes, cases[i].value) };
+            ops[j] = (struct kv_op){ .type = KV_SET,
+                                     .key = slice_of(bytes, cases[i].key),
+                                     .value = slice_of(bytes, cases[i].value) };
         expect_encoded(command_encode_txn(ops, 0, 0, cases[i].n), cases[i].valid);
         expect_encoded(command_encode_program(ops, cases[i].n), cases[i].valid);
     }
     expect_encoded(command_encode_txn(ops, 0, 1, BATCH_OPS_MAX), false);
-    expect_encoded(command_encode_txn(ops, 1, 0, 0), false); /* a set is no guard */
+    expect_encoded(command_encode_txn(ops, 1, 0, 0), false);       /* a set is no guard */
     ops[0].value = ops[1].value = slice_of(bytes, VALUE_SIZE_MAX); /* together too large */
     expect_encoded(command_encode_program(ops, 2), false);
     expect_encoded(command_encode_txn(ops, 0, 1, 1), false);
-    expect_encoded(command_encode_lease(&(struct lease_info) { .id = 1 }), false);
+    expect_encoded(command_encode_lease(&(struct lease_info){ .id = 1 }), false);
     expect_encoded(command_encode_end_lease(0), false);
     expect_encoded(command_encode_keep_lease(0, false), false);
-    expect_encoded(command_encode_role(&(struct auth_role) { 0 }), false);
-    expect_encoded(command_encode_token(&(struct auth_token) { 0 }), false);
-    expect_encoded(command_encode_edit(&(struct auth_edit) { 0 }), false);
+    expect_encoded(command_encode_role(&(struct auth_role){ 0 }), false);
+    expect_encoded(command_encode_token(&(struct auth_token){ 0 }), false);
+    expect_encoded(command_encode_edit(&(struct auth_edit){ 0 }), false);
     expect_encoded(command_encode_delete_role(slice_of(bytes, IDENTITY_NAME_MAX + 1)), false);
-    expect_encoded(command_encode_idempotent(&(struct idempotency) { 0 }, slice_of(bytes, 8)), false);
+    expect_encoded(command_encode_idempotent(&(struct idempotency){ 0 }, slice_of(bytes, 8)),
+                   false);
 }
 
 TEST(transactions_compile_to_guards_and_a_skip)
@@ -321,8 +347,8 @@ TEST(each_part_of_the_header_is_set_without_changing_the_other)
 {
     struct blob *body = sample_txn_command();
     struct blob *one = as_user(with_key(blob_ref(body), "k", "a b"), 5, 3);
-    struct blob *other = with_key(as_user(with_key(as_user(blob_ref(body), 9, 9), "x", ""), 5, 3),
-                                  "k", "a b");
+    struct blob *other =
+        with_key(as_user(with_key(as_user(blob_ref(body), 9, 9), "x", ""), 5, 3), "k", "a b");
     struct command back;
     expect_slice(blob_slice(one), blob_slice(other));
     expect_slice(command_body(blob_slice(one)), blob_slice(body));
@@ -500,8 +526,10 @@ TEST(results_round_trip)
     expect_result(&(struct command_result){ .err = ERR_NO_INTEGER, .failed_op = 3 });
     expect_result(&(struct command_result){ .err = ERR_OUT_OF_RANGE, .failed_op = 3 });
     expect_result(&(struct command_result){ .err = OK, .revision = 1, .index = 1, .term = 1 });
-    expect_result(&(struct command_result){ .err = ERR_CONDITION_FAILED, .revision = UINT64_MAX,
-                                            .index = UINT64_MAX, .term = UINT64_MAX,
+    expect_result(&(struct command_result){ .err = ERR_CONDITION_FAILED,
+                                            .revision = UINT64_MAX,
+                                            .index = UINT64_MAX,
+                                            .term = UINT64_MAX,
                                             .failed_op = PROGRAM_OPS_MAX - 1,
                                             .failed_revision = UINT64_MAX });
     expect_result(&(struct command_result){ .err = ERR_TOO_LARGE, .failed_op = 3 });
@@ -515,8 +543,8 @@ TEST(results_hold_as_much_as_a_batch_may_return)
     static struct kv_result results[PROGRAM_OPS_MAX];
     struct command_result result = { .err = OK, .n = PROGRAM_OPS_MAX, .results = results };
     struct kv_page page = { 0 };
-    kv_page_add(&page, &(struct kv_item){ .key = slice_text("k"),
-                                          .value = slice_of(value, sizeof value) });
+    kv_page_add(
+        &page, &(struct kv_item){ .key = slice_text("k"), .value = slice_of(value, sizeof value) });
     for (int i = 0; i < PROGRAM_OPS_MAX; i++)
         results[i] = (struct kv_result){ .type = KV_GET,
                                          .value = slice_of(page.bytes, i < PARTS ? page.size : 0) };
@@ -535,8 +563,11 @@ TEST(results_hold_as_much_as_a_batch_may_return)
 
 static struct envelope sample_envelope(void)
 {
-    struct envelope envelope = { .cluster = 0x1122334455667788, .from = 1, .to = UINT64_MAX,
-                                 .n_frames = 3, .cluster_version = 2 };
+    struct envelope envelope = { .cluster = 0x1122334455667788,
+                                 .from = 1,
+                                 .to = UINT64_MAX,
+                                 .n_frames = 3,
+                                 .cluster_version = 2 };
     for (int i = 0; i < INCARNATION_SIZE; i++)
         envelope.incarnation[i] = (unsigned char)(0xf0 + i);
     return envelope;
@@ -599,8 +630,8 @@ TEST(a_refused_peer_message_header_comes_with_a_reason)
 TEST(node_names_must_be_printable_utf8)
 {
     static const char *const good[] = { "node1", "n", "K\xc3\xb6ln 2", "a\"b\\c", "\xe2\x9c\x93" };
-    static const char *const bad[] = { "", "a\nb", "\x7f", "\xc3", "\xff", "\xc2\x85", "a\tb",
-                                       "\xed\xa0\x80", "\xc0\x80" };
+    static const char *const bad[] = { "",         "a\nb", "\x7f",         "\xc3",    "\xff",
+                                       "\xc2\x85", "a\tb", "\xed\xa0\x80", "\xc0\x80" };
     for (size_t i = 0; i < sizeof good / sizeof good[0]; i++)
         ck_assert_msg(node_name_valid(slice_text(good[i])), "\"%s\" is a name", good[i]);
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++)
@@ -616,9 +647,10 @@ TEST(addresses_are_host_and_port)
 {
     static const char *const good[] = { "localhost:9001", "10.0.0.1:1", "[::1]:65535", "a-b.c_d:0",
                                         "[fe80::1%eth0]:80" };
-    static const char *const bad[] = { "", ":", "localhost", "localhost:", ":9001", "a:65536", "a:-1",
-                                       "a:123456", "a b:1", "a/b:1", "[]:1", "::1:80", "a:1x",
-                                       "http://a:1", "u@h:1", "h:1\n", "[::1:80", "\xc3\xb6:1" };
+    static const char *const bad[] = { "",        ":",       "localhost", "localhost:", ":9001",
+                                       "a:65536", "a:-1",    "a:123456",  "a b:1",      "a/b:1",
+                                       "[]:1",    "::1:80",  "a:1x",      "http://a:1", "u@h:1",
+                                       "h:1\n",   "[::1:80", "\xc3\xb6:1" };
     for (size_t i = 0; i < sizeof good / sizeof good[0]; i++)
         ck_assert_msg(address_valid(slice_text(good[i])), "\"%s\" is an address", good[i]);
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++)
@@ -657,30 +689,71 @@ TEST(encodings_match_the_golden_bytes)
     expect_hex(blob_slice(blob),
                "070000000000000001000000000000000068e5cf8b01000041f85ad997a5212b7061796c6f6164");
     blob_unref(blob);
+}
 
+TEST(commands_match_the_golden_bytes)
+{
     struct kv_op ops[SAMPLE_OPS];
     sample_ops(ops);
-    blob = command_encode_program(ops, 1); /* a plain PUT: 12 bytes besides key and value */
-    expect_hex(blob_slice(blob), "01010100" "0100010005000000" "61" "76616c7565");
+    struct blob *blob =
+        command_encode_program(ops, 1); /* a plain PUT: 12 bytes besides key and value */
+    expect_hex(blob_slice(blob), "01010100"
+                                 "0100010005000000"
+                                 "61"
+                                 "76616c7565");
     blob = as_user(with_key(blob, "k", "a"), 5, 3);
-    expect_hex(blob_slice(blob), "0803" "03000000" "0500000000000000"
-                                 "010100" "e8030000" "0700000000000000" "6b" "61"
-                                 "01010100" "0100010005000000" "61" "76616c7565");
+    expect_hex(blob_slice(blob), "0803"
+                                 "03000000"
+                                 "0500000000000000"
+                                 "010100"
+                                 "e8030000"
+                                 "0700000000000000"
+                                 "6b"
+                                 "61"
+                                 "01010100"
+                                 "0100010005000000"
+                                 "61"
+                                 "76616c7565");
     blob_unref(blob);
     blob = command_encode_program(ops, SAMPLE_OPS);
     expect_hex(blob_slice(blob), "01010d00"
-                                 "0100010005000000" "61" "76616c7565"
-                                 "4102010000000000" "3a00000000000000" "62"
-                                 "010c010002000000" "0900000000000000" "8813000000000000" "61" "00ff"
-                                 "8180010000000000" "0003" "61"
-                                 "0201010000000000" "ffffffffffffffff" "61"
-                                 "4300010000000000" "62"
+                                 "0100010005000000"
+                                 "61"
+                                 "76616c7565"
+                                 "4102010000000000"
+                                 "3a00000000000000"
+                                 "62"
+                                 "010c010002000000"
+                                 "0900000000000000"
+                                 "8813000000000000"
+                                 "61"
+                                 "00ff"
+                                 "8180010000000000"
+                                 "0003"
+                                 "61"
+                                 "0201010000000000"
+                                 "ffffffffffffffff"
+                                 "61"
+                                 "4300010000000000"
+                                 "62"
                                  "1300000000000000"
-                                 "2320010000000000" "0100" "61" "62"
-                                 "0400010000000000" "61"
-                                 "1401010000000000" "e803000000000000" "61"
-                                 "2490010000000000" "0700000000000000" "0004" "61"
-                                 "1581010000000000" "0900000000000000" "6608" "61"
+                                 "2320010000000000"
+                                 "0100"
+                                 "61"
+                                 "62"
+                                 "0400010000000000"
+                                 "61"
+                                 "1401010000000000"
+                                 "e803000000000000"
+                                 "61"
+                                 "2490010000000000"
+                                 "0700000000000000"
+                                 "0004"
+                                 "61"
+                                 "1581010000000000"
+                                 "0900000000000000"
+                                 "6608"
+                                 "61"
                                  "0600000000000000");
     blob_unref(blob);
 
@@ -698,19 +771,42 @@ TEST(results_and_identities_match_the_golden_bytes)
     struct kv_result results[SAMPLE_RESULTS];
     struct command_result result = sample_result(results);
     struct blob *blob = result_encode(&result);
-    expect_hex(blob_slice(blob),
-               "00000000" "07000000" "3f00000000000000" "1204000000000000" "0700000000000000"
-               "0102" "3f00000000000000" "3f00000000000000" "0100000000000000"
-               "0400" "2a000000" "0500000000000000" "0400000000000000" "0200000000000000"
-                                 "0900000000000000" "0100" "0100" "01000000" "61" "31"
-               "0400" "00000000"
-               "0408" "3f00000000000000" "01000000"
-               "0300" "40420f0000000000"
-               "0501"
-               "0600");
+    expect_hex(blob_slice(blob), "00000000"
+                                 "07000000"
+                                 "3f00000000000000"
+                                 "1204000000000000"
+                                 "0700000000000000"
+                                 "0102"
+                                 "3f00000000000000"
+                                 "3f00000000000000"
+                                 "0100000000000000"
+                                 "0400"
+                                 "2a000000"
+                                 "0500000000000000"
+                                 "0400000000000000"
+                                 "0200000000000000"
+                                 "0900000000000000"
+                                 "0100"
+                                 "0100"
+                                 "01000000"
+                                 "61"
+                                 "31"
+                                 "0400"
+                                 "00000000"
+                                 "0408"
+                                 "3f00000000000000"
+                                 "01000000"
+                                 "0300"
+                                 "40420f0000000000"
+                                 "0501"
+                                 "0600");
     blob_unref(blob);
-    result = (struct command_result){ .err = ERR_CONDITION_FAILED, .revision = 63, .index = 5,
-                                      .term = 7, .failed_op = 2, .failed_revision = 58 };
+    result = (struct command_result){ .err = ERR_CONDITION_FAILED,
+                                      .revision = 63,
+                                      .index = 5,
+                                      .term = 7,
+                                      .failed_op = 2,
+                                      .failed_revision = 58 };
     blob = result_encode(&result);
     expect_hex(blob_slice(blob),
                "06000000020000003f00000000000000050000000000000007000000000000003a00000000000000");
@@ -723,6 +819,5 @@ TEST(results_and_identities_match_the_golden_bytes)
                "f0f1f2f3f4f5f6f7f8f9fafbfcfdfeff51fe88ef9908de93");
 
     ck_assert_uint_eq(id_of_address("localhost:9001"), UINT64_C(0x3aebbdfe4de41190));
-    ck_assert_uint_eq(cluster_id_of((raft_id[]){ 1, 2, 3 }, 3),
-                     UINT64_C(0x7c68b4906e7ea780));
+    ck_assert_uint_eq(cluster_id_of((raft_id[]){ 1, 2, 3 }, 3), UINT64_C(0x7c68b4906e7ea780));
 }

@@ -74,7 +74,10 @@ static inline void sample_ops(struct kv_op ops[SAMPLE_OPS])
         { .type = KV_SET, .key = a, .value = slice_text("value") },
         { .type = KV_SET, .key = b, .condition = CONDITION_REVISION, .revision = 58 },
         { .type = KV_SET, .key = a, .value = value, .lease = 9, .ttl_ms = 5000 },
-        { .type = KV_SET, .key = a, .condition = CONDITION_EXISTS, .keep_value = true,
+        { .type = KV_SET,
+          .key = a,
+          .condition = CONDITION_EXISTS,
+          .keep_value = true,
           .keep_lease = true },
         { .type = KV_ADD, .key = a, .number = UINT64_MAX },
         { .type = KV_DELETE, .key = b, .condition = CONDITION_REVISION },
@@ -83,8 +86,13 @@ static inline void sample_ops(struct kv_op ops[SAMPLE_OPS])
         { .type = KV_GET, .key = a },
         { .type = KV_GET, .scope = SCOPE_PREFIX, .key = a, .number = PAGE_KEYS_MAX },
         { .type = KV_GET, .scope = SCOPE_RANGE, .key = a, .deferrable = true, .as_of = 7 },
-        { .type = KV_GUARD, .scope = SCOPE_PREFIX, .key = a, .aspect = ASPECT_LEASE,
-          .relation = RELATION_GTE, .number = 9, .holds_if_empty = true },
+        { .type = KV_GUARD,
+          .scope = SCOPE_PREFIX,
+          .key = a,
+          .aspect = ASPECT_LEASE,
+          .relation = RELATION_GTE,
+          .number = 9,
+          .holds_if_empty = true },
         { .type = KV_SKIP },
     };
     memcpy(ops, all, sizeof all);
@@ -97,12 +105,21 @@ static inline void sample_txn(struct kv_op ops[SAMPLE_TXN])
 {
     struct slice a = slice_text("a");
     const struct kv_op all[SAMPLE_TXN] = {
-        { .type = KV_GUARD, .key = a, .aspect = ASPECT_EXISTS, .relation = RELATION_EQ,
+        { .type = KV_GUARD,
+          .key = a,
+          .aspect = ASPECT_EXISTS,
+          .relation = RELATION_EQ,
           .number = 1 },
-        { .type = KV_GUARD, .key = a, .aspect = ASPECT_VALUE, .relation = RELATION_GTE,
+        { .type = KV_GUARD,
+          .key = a,
+          .aspect = ASPECT_VALUE,
+          .relation = RELATION_GTE,
           .value = slice_text("x") },
-        { .type = KV_GUARD, .scope = SCOPE_PREFIX, .aspect = ASPECT_VERSION,
-          .relation = RELATION_LT, .number = INT64_MAX },
+        { .type = KV_GUARD,
+          .scope = SCOPE_PREFIX,
+          .aspect = ASPECT_VERSION,
+          .relation = RELATION_LT,
+          .number = INT64_MAX },
         { .type = KV_GUARD, .key = a, .aspect = ASPECT_REVISION, .relation = RELATION_NE },
         { .type = KV_ADD, .key = a, .condition = CONDITION_REVISION, .revision = 7, .number = 1 },
         { .type = KV_GET, .scope = SCOPE_PREFIX, .number = PAGE_KEYS_MAX },
@@ -134,25 +151,33 @@ static inline struct slice sample_items(int n)
 static inline struct command_result sample_txn_result(struct kv_result results[2])
 {
     results[0] = (struct kv_result){ .type = KV_GET, .more = true, .value = sample_items(2) };
-    results[1] = (struct kv_result){ .type = KV_ADD, .created = true, .revision = 7, .create_revision = 7, .version = 1,
+    results[1] = (struct kv_result){ .type = KV_ADD,
+                                     .created = true,
+                                     .revision = 7,
+                                     .create_revision = 7,
+                                     .version = 1,
                                      .value = slice_text("-12") };
-    return (struct command_result){ .revision = 7, .index = 9, .term = 2, .otherwise = true, .n = 2, .results = results };
+    return (struct command_result){
+        .revision = 7, .index = 9, .term = 2, .otherwise = true, .n = 2, .results = results
+    };
 }
 
 enum { SAMPLE_RESULTS = 7 };
 
 static inline struct command_result sample_result(struct kv_result results[SAMPLE_RESULTS])
 {
-    results[0] = (struct kv_result){ .type = KV_SET, .created = true, .revision = 63,
-                                     .create_revision = 63, .version = 1 };
+    results[0] = (struct kv_result){
+        .type = KV_SET, .created = true, .revision = 63, .create_revision = 63, .version = 1
+    };
     results[1] = (struct kv_result){ .type = KV_GET, .value = sample_items(1) };
     results[2] = (struct kv_result){ .type = KV_GET };
     results[3] = (struct kv_result){ .type = KV_GET, .deferred = true, .view = { 63, 1 } };
     results[4] = (struct kv_result){ .type = KV_DELETE, .deleted = 1000000 };
     results[5] = (struct kv_result){ .type = KV_GUARD, .holds = true };
     results[6] = (struct kv_result){ .type = KV_SKIP };
-    return (struct command_result){ .err = OK, .revision = 63, .index = 1042, .term = 7,
-                                    .n = SAMPLE_RESULTS, .results = results };
+    return (struct command_result){
+        .err = OK, .revision = 63, .index = 1042, .term = 7, .n = SAMPLE_RESULTS, .results = results
+    };
 }
 
 enum { SAMPLE_FRAMES = 23, SAMPLE_RAFT_FRAMES = 8, SAMPLE_RECORDS = 3 };
@@ -257,8 +282,10 @@ static inline void samples_init(struct samples *samples)
     frames[14].info_reply.commit = 99;
     frames[14].info_reply.last = 103;
     frames[14].info_reply.n = 2;
-    frames[14].info_reply.members[0] = (struct info_member){ 1, 103, 0, true, HEALTH_OK, false, false, 0, 0 };
-    frames[14].info_reply.members[1] = (struct info_member){ 2, 0, UINT64_MAX, false, HEALTH_OK, false, false, 0, 0 };
+    frames[14].info_reply.members[0] =
+        (struct info_member){ 1, 103, 0, true, HEALTH_OK, false, false, 0, 0 };
+    frames[14].info_reply.members[1] =
+        (struct info_member){ 2, 0, UINT64_MAX, false, HEALTH_OK, false, false, 0, 0 };
     frames[15] = (struct frame){ .type = FRAME_DIGEST, .request = 4 };
     frames[15].digest.term = 9;
     frames[15].digest.index = 103;
@@ -272,7 +299,7 @@ static inline void samples_init(struct samples *samples)
     frames[17].acknowledged.term = 9;
     frames[17].acknowledged.index = 103;
     frames[18] = (struct frame){ .type = FRAME_REPORT };
-    frames[18].report.space = (struct space_report) { UINT64_C(5) << 32, 1 << 20, 70000, 103 };
+    frames[18].report.space = (struct space_report){ UINT64_C(5) << 32, 1 << 20, 70000, 103 };
     frames[19] = (struct frame){ .type = FRAME_REPORT, .request = 5 };
     frames[19].report.write_ms = 2000;
     frames[19].report.pause_ms = 1500;

@@ -42,14 +42,20 @@ TEST(simple_batches_take_the_fast_path)
 {
     ck_assert(agrees_text("{\"operations\":[{\"type\":\"set\",\"key\":\"a\",\"value\":\"1\"}]}"));
     ck_assert(agrees_text("{\"operations\":[{\"type\":\"put\",\"key\":\"a\",\"value\":\"1\"}]}"));
-    ck_assert(agrees_text(" {\n\"operations\" : [ { \"value\":\"\" , \"key\" :\"a/\xc3\xa4\",\t\"type\":\"set\" } ,"
-                          "{\"type\":\"get\",\"key\":\"b\"},{\"key\":\"c\",\"type\":\"delete\"} ] }\r\n"));
+    ck_assert(agrees_text(
+        " {\n\"operations\" : [ { \"value\":\"\" , \"key\" :\"a/\xc3\xa4\",\t\"type\":\"set\" } ,"
+        "{\"type\":\"get\",\"key\":\"b\"},{\"key\":\"c\",\"type\":\"delete\"} ] }\r\n"));
 }
 
 TEST(other_batches_are_left_to_the_general_parser)
 {
     static const char *const bodies[] = {
-        "", "{", "{}", "{\"operations\":[]}", "{\"operations\":[{}]}", "{\"operation\":[]}",
+        "",
+        "{",
+        "{}",
+        "{\"operations\":[]}",
+        "{\"operations\":[{}]}",
+        "{\"operation\":[]}",
         "{\"operations\":[{\"type\":\"set\",\"key\":\"a\"}]}",
         "{\"operations\":[{\"type\":\"set\",\"key\":\"\",\"value\":\"1\"}]}",
         "{\"operations\":[{\"type\":\"add\",\"key\":\"a\"}]}",
@@ -69,7 +75,8 @@ TEST(other_batches_are_left_to_the_general_parser)
     };
     for (size_t i = 0; i < sizeof bodies / sizeof bodies[0]; i++)
         ck_assert_msg(!agrees_text(bodies[i]), "taken: %s", bodies[i]);
-    ck_assert(!agrees((struct slice){ NULL, 0 }) && !json_looks_like_object((struct slice){ NULL, 0 }));
+    ck_assert(!agrees((struct slice){ NULL, 0 }) &&
+              !json_looks_like_object((struct slice){ NULL, 0 }));
 }
 
 TEST(an_overlong_batch_does_not_take_the_fast_path)

@@ -15,7 +15,8 @@ static bool leads(void *arg)
     struct node_member members[MEMBERS_MAX];
     node_status(one_node_node(arg), &status);
     node_members(one_node_node(arg), members);
-    return status.role == RAFT_LEADER && status.applied == status.last && members[0].name[0] != '\0';
+    return status.role == RAFT_LEADER && status.applied == status.last &&
+           members[0].name[0] != '\0';
 }
 
 static void set_up(void)
@@ -92,14 +93,16 @@ TEST(a_matching_etag_gets_304)
         const char *known;
         int status;
     } rows[] = {
-        { "\"2\"", 304 }, { "W/\"2\"", 304 }, { "\"1\", \"2\"", 304 }, { "*", 304 }, { "\"1\"", 200 },
-        { "\"12\"", 200 }, { "2", 200 },
+        { "\"2\"", 304 }, { "W/\"2\"", 304 }, { "\"1\", \"2\"", 304 },
+        { "*", 304 },     { "\"1\"", 200 },   { "\"12\"", 200 },
+        { "2", 200 },
     };
     char header[64];
     rest_put(&rest, "/kv/a", "{\"value\":\"1\"}");
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         snprintf(header, sizeof header, "If-None-Match: %s\r\n", rows[i].known);
-        const struct rest_response *response = rest_request(&rest, "GET", "/kv/a", header, nothing());
+        const struct rest_response *response =
+            rest_request(&rest, "GET", "/kv/a", header, nothing());
         rest_expect(response, rows[i].status);
         ck_assert_str_eq(rest_header(response, "ETag"), "\"2\"");
         ck_assert(rows[i].status == 200 || response->body_size == 0);
@@ -159,8 +162,9 @@ TEST(raw_mode_is_selected_by_parameter_or_header)
     rest_expect_body(rest_get(&rest, "/kv/a?raw=1"), 200, "raw");
     rest_expect(rest_put(&rest, "/kv/a?raw=1", "{\"value\":\"kept as it is\"}"), 200);
     rest_expect_body(rest_get(&rest, "/kv/a?raw"), 200, "{\"value\":\"kept as it is\"}");
-    ck_assert_str_eq(rest_text(rest_request(&rest, "GET", "/kv/a?raw=0", accept, nothing()), "value"),
-                     "{\"value\":\"kept as it is\"}");
+    ck_assert_str_eq(
+        rest_text(rest_request(&rest, "GET", "/kv/a?raw=0", accept, nothing()), "value"),
+        "{\"value\":\"kept as it is\"}");
     rest_expect(rest_request(&rest, "GET", "/kv/a", "Accept: */*\r\n", nothing()), 200);
     rest_expect_error(rest_get(&rest, "/kv/absent?raw"), 404, "key_not_found", "not_applied", NULL,
                       NULL);
@@ -171,8 +175,9 @@ TEST(json_is_accepted_with_any_content_type)
     static const char *const types[] = { "", "Content-Type: application/json\r\n",
                                          "Content-Type: application/xml\r\n" };
     for (size_t i = 0; i < 3; i++) {
-        rest_expect(rest_request(&rest, "PUT", "/kv/a", types[i], slice_text(" \n{\"value\":\"1\"} ")),
-                    200);
+        rest_expect(
+            rest_request(&rest, "PUT", "/kv/a", types[i], slice_text(" \n{\"value\":\"1\"} ")),
+            200);
         ck_assert_str_eq(rest_text(rest_get(&rest, "/kv/a"), "value"), "1");
     }
 }
@@ -235,8 +240,8 @@ TEST(conditions_guard_put_and_delete)
     const struct rest_response *response = rest_request(&rest, "PUT", "/kv/a", absent, body);
     rest_expect_error(response, 412, "condition_failed", "not_applied", "exists, with revision 2",
                       NULL);
-    ck_assert_double_eq(cJSON_GetObjectItem(rest_member(response, "error"), "revision")->valuedouble,
-                        2);
+    ck_assert_double_eq(
+        cJSON_GetObjectItem(rest_member(response, "error"), "revision")->valuedouble, 2);
     rest_expect(rest_request(&rest, "PUT", "/kv/a", "If-Match: \"2\"\r\n", body), 200);
     rest_expect_error(rest_request(&rest, "PUT", "/kv/a", "If-Match: \"2\"\r\n", body), 412,
                       "condition_failed", "not_applied", "has revision 3, not 2", NULL);
@@ -248,8 +253,8 @@ TEST(conditions_guard_put_and_delete)
     rest_expect(rest_request(&rest, "DELETE", "/kv/a", "If-Match: \"5\"\r\n", nothing()), 200);
     response = rest_request(&rest, "DELETE", "/kv/a", "If-Match: \"5\"\r\n", nothing());
     rest_expect_error(response, 412, "condition_failed", "not_applied", "does not exist", NULL);
-    ck_assert_double_eq(cJSON_GetObjectItem(rest_member(response, "error"), "revision")->valuedouble,
-                        0);
+    ck_assert_double_eq(
+        cJSON_GetObjectItem(rest_member(response, "error"), "revision")->valuedouble, 0);
 }
 
 /* ---- lists */
@@ -339,8 +344,8 @@ TEST(a_cursor_of_another_list_is_refused)
     }
     cursor[3] = cursor[3] == 'A' ? 'B' : 'A';
     snprintf(target, sizeof target, "/kv?prefix=k&cursor=%s", cursor);
-    rest_expect_error(rest_get(&rest, target), 400, "bad_request", "not_applied", "not a valid cursor",
-                      NULL);
+    rest_expect_error(rest_get(&rest, target), 400, "bad_request", "not_applied",
+                      "not a valid cursor", NULL);
     free(cursor);
 }
 
@@ -421,56 +426,77 @@ TEST(one_failed_condition_applies_nothing_and_is_named)
 
 TEST(a_batch_supports_increments_and_lists)
 {
-    const char *body = "{\"operations\":[{\"type\":\"put\",\"key\":\"a/1\",\"value\":\"x\"},"
-                       "{\"type\":\"add\",\"key\":\"a/n\"},{\"type\":\"add\",\"key\":\"a/n\",\"by\":\"9223372036854775806\"},"
-                       "{\"type\":\"list\",\"prefix\":\"a/\",\"limit\":1},{\"type\":\"list\",\"prefix\":\"b\"}]}";
-    rest_expect_body(rest_post(&rest, "/batch", body), 200,
-                     "{\"revision\":2,\"results\":["
-                     "{\"type\":\"set\",\"key\":\"a/1\",\"ok\":true,\"revision\":2,\"version\":1,\"created\":true},"
-                     "{\"type\":\"add\",\"key\":\"a/n\",\"ok\":true,\"value\":\"1\",\"revision\":2,\"version\":1,\"created\":true},"
-                     "{\"type\":\"add\",\"key\":\"a/n\",\"ok\":true,\"value\":\"9223372036854775807\",\"revision\":2,"
-                     "\"version\":2,\"created\":false},"
-                     "{\"type\":\"list\",\"prefix\":\"a/\",\"ok\":true,\"kvs\":[{\"key\":\"a/1\",\"value\":\"x\",\"revision\":2,"
-                     "\"create_revision\":2,\"version\":1}],\"count\":1,\"more\":true},"
-                     "{\"type\":\"list\",\"prefix\":\"b\",\"ok\":true,\"kvs\":[],\"count\":0,\"more\":false}]}");
-    rest_expect_error(rest_post(&rest, "/batch", "{\"operations\":[{\"type\":\"add\",\"key\":\"a/n\"}]}"), 409, "out_of_range",
-                      "not_applied", "operation 0", NULL);
-    rest_expect_error(rest_post(&rest, "/batch", "{\"operations\":[{\"type\":\"add\",\"key\":\"a/1\"}]}"), 409, "not_an_integer",
-                      "not_applied", "operation 0", NULL);
+    const char *body =
+        "{\"operations\":[{\"type\":\"put\",\"key\":\"a/1\",\"value\":\"x\"},"
+        "{\"type\":\"add\",\"key\":\"a/n\"},{\"type\":\"add\",\"key\":\"a/"
+        "n\",\"by\":\"9223372036854775806\"},"
+        "{\"type\":\"list\",\"prefix\":\"a/\",\"limit\":1},{\"type\":\"list\",\"prefix\":\"b\"}]}";
+    rest_expect_body(
+        rest_post(&rest, "/batch", body), 200,
+        "{\"revision\":2,\"results\":["
+        "{\"type\":\"set\",\"key\":\"a/"
+        "1\",\"ok\":true,\"revision\":2,\"version\":1,\"created\":true},"
+        "{\"type\":\"add\",\"key\":\"a/"
+        "n\",\"ok\":true,\"value\":\"1\",\"revision\":2,\"version\":1,\"created\":true},"
+        "{\"type\":\"add\",\"key\":\"a/"
+        "n\",\"ok\":true,\"value\":\"9223372036854775807\",\"revision\":2,"
+        "\"version\":2,\"created\":false},"
+        "{\"type\":\"list\",\"prefix\":\"a/\",\"ok\":true,\"kvs\":[{\"key\":\"a/"
+        "1\",\"value\":\"x\",\"revision\":2,"
+        "\"create_revision\":2,\"version\":1}],\"count\":1,\"more\":true},"
+        "{\"type\":\"list\",\"prefix\":\"b\",\"ok\":true,\"kvs\":[],\"count\":0,\"more\":false}]}");
+    rest_expect_error(
+        rest_post(&rest, "/batch", "{\"operations\":[{\"type\":\"add\",\"key\":\"a/n\"}]}"), 409,
+        "out_of_range", "not_applied", "operation 0", NULL);
+    rest_expect_error(
+        rest_post(&rest, "/batch", "{\"operations\":[{\"type\":\"add\",\"key\":\"a/1\"}]}"), 409,
+        "not_an_integer", "not_applied", "operation 0", NULL);
 }
 
 /* ---- transactions */
 
 TEST(the_documented_transaction_example_works)
 {
-    const char *body = "{\"if\":   [{\"key\":\"lock\",\"exists\":false}, {\"key\":\"a\",\"revision\":2}, {\"key\":\"b\",\"value\":\"x\"},"
+    const char *body = "{\"if\":   [{\"key\":\"lock\",\"exists\":false}, "
+                       "{\"key\":\"a\",\"revision\":2}, {\"key\":\"b\",\"value\":\"x\"},"
                        " {\"prefix\":\"app/\",\"revision\":{\"lte\":60}}],"
-                       " \"then\": [{\"type\":\"set\",\"key\":\"lock\",\"value\":\"me\"}, {\"type\":\"get\",\"key\":\"a\"}],"
+                       " \"then\": [{\"type\":\"set\",\"key\":\"lock\",\"value\":\"me\"}, "
+                       "{\"type\":\"get\",\"key\":\"a\"}],"
                        " \"else\": [{\"type\":\"get\",\"key\":\"lock\"}]}";
     rest_expect(rest_put(&rest, "/kv/a", "{\"value\":\"1\"}"), 200);
     rest_expect(rest_put(&rest, "/kv/b", "{\"value\":\"x\"}"), 200);
-    rest_expect_body(rest_post(&rest, "/txn", body), 200,
-                     "{\"succeeded\":true,\"revision\":4,\"results\":["
-                     "{\"type\":\"set\",\"key\":\"lock\",\"ok\":true,\"revision\":4,\"version\":1,\"created\":true},"
-                     "{\"type\":\"get\",\"key\":\"a\",\"ok\":true,\"found\":true,\"value\":\"1\",\"revision\":2,"
-                     "\"create_revision\":2,\"version\":1}]}");
+    rest_expect_body(
+        rest_post(&rest, "/txn", body), 200,
+        "{\"succeeded\":true,\"revision\":4,\"results\":["
+        "{\"type\":\"set\",\"key\":\"lock\",\"ok\":true,\"revision\":4,\"version\":1,\"created\":"
+        "true},"
+        "{\"type\":\"get\",\"key\":\"a\",\"ok\":true,\"found\":true,\"value\":\"1\",\"revision\":2,"
+        "\"create_revision\":2,\"version\":1}]}");
     rest_expect_body(rest_post(&rest, "/txn", body), 200,
                      "{\"succeeded\":false,\"revision\":4,\"results\":["
-                     "{\"type\":\"get\",\"key\":\"lock\",\"ok\":true,\"found\":true,\"value\":\"me\",\"revision\":4,"
+                     "{\"type\":\"get\",\"key\":\"lock\",\"ok\":true,\"found\":true,\"value\":"
+                     "\"me\",\"revision\":4,"
                      "\"create_revision\":4,\"version\":1}]}");
-    rest_expect_body(rest_post(&rest, "/txn", "{}"), 200, "{\"succeeded\":true,\"revision\":4,\"results\":[]}");
-    rest_expect_body(rest_post(&rest, "/txn", "{\"if\":[{\"key\":\"a\",\"revision\":{\"gt\":1,\"lt\":3},\"version\":{\"ne\":2},"
-                                              "\"value_b64\":{\"gte\":\"MQ==\"},\"create_revision\":{\"eq\":2}}],\"then\":[],\"else\":[]}"),
-                     200, "{\"succeeded\":true,\"revision\":4,\"results\":[]}");
+    rest_expect_body(rest_post(&rest, "/txn", "{}"), 200,
+                     "{\"succeeded\":true,\"revision\":4,\"results\":[]}");
+    rest_expect_body(
+        rest_post(&rest, "/txn",
+                  "{\"if\":[{\"key\":\"a\",\"revision\":{\"gt\":1,\"lt\":3},\"version\":{\"ne\":2},"
+                  "\"value_b64\":{\"gte\":\"MQ==\"},\"create_revision\":{\"eq\":2}}],\"then\":[],"
+                  "\"else\":[]}"),
+        200, "{\"succeeded\":true,\"revision\":4,\"results\":[]}");
 }
 
 TEST(a_transaction_error_names_the_operation)
 {
     rest_expect(rest_put(&rest, "/kv/a", "{\"value\":\"x\"}"), 200);
-    const struct rest_response *response =
-        rest_post(&rest, "/txn", "{\"if\":[{\"key\":\"a\",\"version\":2}],\"then\":[{\"type\":\"get\",\"key\":\"a\"}],"
-                                 "\"else\":[{\"type\":\"set\",\"key\":\"b\",\"value\":\"1\"},{\"type\":\"add\",\"key\":\"a\"}]}");
-    rest_expect_error(response, 409, "not_an_integer", "not_applied", "\"else\", operation 1", NULL);
+    const struct rest_response *response = rest_post(
+        &rest, "/txn",
+        "{\"if\":[{\"key\":\"a\",\"version\":2}],\"then\":[{\"type\":\"get\",\"key\":\"a\"}],"
+        "\"else\":[{\"type\":\"set\",\"key\":\"b\",\"value\":\"1\"},{\"type\":\"add\",\"key\":"
+        "\"a\"}]}");
+    rest_expect_error(response, 409, "not_an_integer", "not_applied", "\"else\", operation 1",
+                      NULL);
     const cJSON *error = rest_member(response, "error");
     ck_assert_str_eq(cJSON_GetObjectItem(error, "branch")->valuestring, "else");
     ck_assert_str_eq(cJSON_GetObjectItem(error, "key")->valuestring, "a");
@@ -565,11 +591,13 @@ TEST(every_response_has_the_common_headers)
         if (i < sizeof targets / sizeof targets[0])
             response = rest_get(&rest, targets[i]);
         else
-            do { /* the HTTP server's own error; an HTTP thread learns of a new leader within 50 ms */
+            do { /* the HTTP server's own error; an HTTP thread learns of a new leader within 50 ms
+                  */
                 response = rest_raw(&rest, slice_text("GET /%zz HTTP/1.1\r\nHost: x\r\n\r\n"));
             } while (rest_header(response, "Holdfast-Revision")[0] == '\0');
         ck_assert_str_eq(rest_header(response, "Holdfast-Node"), "node1");
-        ck_assert_str_eq(rest_header(response, "Holdfast-Leader"), secure_text("http://node1.example:8001"));
+        ck_assert_str_eq(rest_header(response, "Holdfast-Leader"),
+                         secure_text("http://node1.example:8001"));
         ck_assert_str_eq(rest_header(response, "Holdfast-Revision"), "1");
     }
 }
@@ -604,7 +632,8 @@ TEST(cluster_info_lists_all_members)
     rest_expect(response, 200);
     ck_assert_str_eq(rest_text(response, "leader_name"), "node1");
     ck_assert_uint_eq(strlen(rest_text(response, "cluster_id")), 16);
-    const cJSON *members = rest_member(response, "members"), *member = cJSON_GetArrayItem(members, 0);
+    const cJSON *members = rest_member(response, "members"),
+                *member = cJSON_GetArrayItem(members, 0);
     ck_assert_int_eq(cJSON_GetArraySize(members), 1);
     ck_assert_str_eq(cJSON_GetObjectItem(member, "name")->valuestring, "node1");
     ck_assert_str_eq(cJSON_GetObjectItem(member, "role")->valuestring, "leader");

@@ -50,7 +50,8 @@ TEST_SETTINGS(.set_up = set_up, .tear_down = tear_down, .timeout_s = 60);
 
 TEST(an_empty_key_is_refused)
 {
-    expect_bad(rest_put(&rest, "/kv/", "{\"value\":\"1\"}"), "key is empty; a key must have 1 to 8192");
+    expect_bad(rest_put(&rest, "/kv/", "{\"value\":\"1\"}"),
+               "key is empty; a key must have 1 to 8192");
     expect_bad(rest_get(&rest, "/kv/"), "key is empty");
     expect_bad(rest_delete(&rest, "/kv/"), "key is empty");
     expect_bad(rest_get(&rest, "/kv?key="), "key is empty");
@@ -66,7 +67,7 @@ TEST(a_key_of_8193_bytes_is_refused)
     static const char *const methods[] = { "GET", "DELETE", "PUT" };
     for (size_t i = 0; i < 3; i++)
         rest_expect_error(rest_request(&rest, methods[i], target, NULL,
-                                   slice_text(i == 2 ? "{\"value\":\"1\"}" : "")),
+                                       slice_text(i == 2 ? "{\"value\":\"1\"}" : "")),
                           413, "too_large", "not_applied", "8193 bytes; at most 8192", NULL);
     memcpy(target, "/kv?key=", 8);
     target[8 + 8193] = '\0';
@@ -141,10 +142,12 @@ TEST(invalid_json_is_refused)
 TEST(the_hint_for_a_bad_put_is_a_working_command)
 {
     const struct rest_response *response = rest_put(&rest, "/kv/some%20key", "world");
-    rest_expect_error(response, 400, "bad_request", "not_applied", NULL,
-                      secure_text("curl -X PUT 'http://localhost/kv/some%20key' -d '{\"value\":\"world\"}'"));
-    rest_expect_error(rest_put(&rest, "/kv/a?timeout=5s", "world"), 400, "bad_request", "not_applied", NULL,
-                      secure_text("or  curl -X PUT 'http://localhost/kv/a?timeout=5s&raw' -d world"));
+    rest_expect_error(
+        response, 400, "bad_request", "not_applied", NULL,
+        secure_text("curl -X PUT 'http://localhost/kv/some%20key' -d '{\"value\":\"world\"}'"));
+    rest_expect_error(
+        rest_put(&rest, "/kv/a?timeout=5s", "world"), 400, "bad_request", "not_applied", NULL,
+        secure_text("or  curl -X PUT 'http://localhost/kv/a?timeout=5s&raw' -d world"));
     response = rest_put(&rest, "/kv/a'b", "world"); /* nothing that would break out of the quotes */
     rest_expect_error(response, 400, "bad_request", "not_applied", NULL, "/kv/hello'");
     rest_expect_error(rest_put(&rest, "/kv/a", "{\"value\":\"a\\u0000\"}"), 400, "bad_request",
@@ -224,11 +227,16 @@ TEST(an_invalid_batch_is_refused)
           "use only one of" },
         { "{\"operations\":[{\"type\":\"set\",\"key\":\"a\",\"value\":\"1\"},{\"type\":\"nope\"}]}",
           "operation 1" },
-        { "{\"operations\":[{\"type\":\"add\",\"key\":\"a\",\"value\":\"1\"}]}", "an add does not accept member" },
-        { "{\"operations\":[{\"type\":\"add\",\"key\":\"a\",\"by\":1.5}]}", "\"by\" must be a 64-bit integer" },
-        { "{\"operations\":[{\"type\":\"add\",\"key\":\"a\",\"by\":9007199254740993}]}", "\"by\" must be a 64-bit integer" },
-        { "{\"operations\":[{\"type\":\"add\",\"key\":\"a\",\"by\":\"9223372036854775808\"}]}", "\"by\" must be" },
-        { "{\"operations\":[{\"type\":\"list\",\"key\":\"a\"}]}", "a list does not accept member \"key\"" },
+        { "{\"operations\":[{\"type\":\"add\",\"key\":\"a\",\"value\":\"1\"}]}",
+          "an add does not accept member" },
+        { "{\"operations\":[{\"type\":\"add\",\"key\":\"a\",\"by\":1.5}]}",
+          "\"by\" must be a 64-bit integer" },
+        { "{\"operations\":[{\"type\":\"add\",\"key\":\"a\",\"by\":9007199254740993}]}",
+          "\"by\" must be a 64-bit integer" },
+        { "{\"operations\":[{\"type\":\"add\",\"key\":\"a\",\"by\":\"9223372036854775808\"}]}",
+          "\"by\" must be" },
+        { "{\"operations\":[{\"type\":\"list\",\"key\":\"a\"}]}",
+          "a list does not accept member \"key\"" },
         { "{\"operations\":[{\"type\":\"list\",\"prefix\":\"a\",\"limit\":0}]}", "from 1 to 1000" },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
@@ -251,18 +259,22 @@ TEST(an_invalid_transaction_is_refused)
         { "{\"if\":{}}", "must be an array" },
         { "{\"if\":[1]}", "comparison 0: it is a number" },
         { "{\"if\":[{\"exists\":true}]}", "comparison 0: member \"key\" or \"prefix\" is missing" },
-        { "{\"if\":[{\"key\":\"a\",\"exists\":true},{\"key\":\"a\"}]}", "comparison 1: nothing to compare" },
+        { "{\"if\":[{\"key\":\"a\",\"exists\":true},{\"key\":\"a\"}]}",
+          "comparison 1: nothing to compare" },
         { "{\"if\":[{\"key\":\"a\",\"prefix\":\"a\",\"exists\":true}]}", "use only one of key" },
         { "{\"if\":[{\"key\":\"\",\"exists\":true}]}", "the key is empty" },
         { "{\"if\":[{\"key\":\"a\",\"exists\":{\"ne\":true}}]}", "must be true or false" },
         { "{\"if\":[{\"key\":\"a\",\"value\":1}]}", "comparison 0: member \"value\" is a number" },
-        { "{\"if\":[{\"key\":\"a\",\"value\":{\"lt\":1}}]}", "comparison 0: \"value\": member \"lt\" is a number" },
+        { "{\"if\":[{\"key\":\"a\",\"value\":{\"lt\":1}}]}",
+          "comparison 0: \"value\": member \"lt\" is a number" },
         { "{\"if\":[{\"key\":\"a\",\"version\":{\"lt\":\"1\"}}]}", "must be a whole number" },
         { "{\"if\":[{\"key\":\"a\",\"version\":{\"above\":1}}]}", "unknown member \"above\"" },
         { "{\"if\":[{\"key\":\"a\",\"version\":{}}]}", "the object is empty" },
         { "{\"if\":[{\"key\":\"a\",\"lease\":1}]}", "unknown member \"lease\"" },
-        { "{\"then\":[{\"type\":\"get\",\"key\":\"a\"},{\"type\":\"nope\"}]}", "\"then\", operation 1: unknown type" },
-        { "{\"else\":[{\"type\":\"txn\",\"then\":[]}]}", "\"else\", operation 0: unknown member \"then\"" },
+        { "{\"then\":[{\"type\":\"get\",\"key\":\"a\"},{\"type\":\"nope\"}]}",
+          "\"then\", operation 1: unknown type" },
+        { "{\"else\":[{\"type\":\"txn\",\"then\":[]}]}",
+          "\"else\", operation 0: unknown member \"then\"" },
         { "{\"then\":[{\"type\":\"set\",\"key\":\"a\",\"value\":\"1\",\"if_revision\":1}]}",
           "\"if_revision\" is not allowed in a transaction" },
     };
@@ -272,9 +284,11 @@ TEST(an_invalid_transaction_is_refused)
     static char body[32 * BATCH_OPS_MAX];
     size_t used = (size_t)sprintf(body, "{\"if\":[{\"key\":\"a\",\"exists\":true}],\"then\":[");
     for (int i = 0; i < BATCH_OPS_MAX; i++)
-        used += (size_t)sprintf(body + used, "%s{\"type\":\"get\",\"key\":\"a\"}", i > 0 ? "," : "");
+        used +=
+            (size_t)sprintf(body + used, "%s{\"type\":\"get\",\"key\":\"a\"}", i > 0 ? "," : "");
     strcpy(body + used, "]}");
-    rest_expect_error(rest_post(&rest, "/txn", body), 413, "too_large", "not_applied", "more than 10240", NULL);
+    rest_expect_error(rest_post(&rest, "/txn", body), 413, "too_large", "not_applied",
+                      "more than 10240", NULL);
 }
 
 /* ---- paths, methods, parameters, headers */
@@ -378,13 +392,14 @@ TEST(invalid_conditions_are_refused)
         "If-None-Match: 58\r\n",      "If-Match: *\r\nIf-None-Match: *\r\n",
     };
     for (size_t i = 0; i < sizeof headers / sizeof headers[0]; i++) {
-        expect_bad(
-            rest_request(&rest, "PUT", "/kv/untouched", headers[i], slice_text("{\"value\":\"2\"}")),
-            NULL);
-        expect_bad(rest_request(&rest, "DELETE", "/kv/untouched", headers[i], slice_of(NULL, 0)), NULL);
+        expect_bad(rest_request(&rest, "PUT", "/kv/untouched", headers[i],
+                                slice_text("{\"value\":\"2\"}")),
+                   NULL);
+        expect_bad(rest_request(&rest, "DELETE", "/kv/untouched", headers[i], slice_of(NULL, 0)),
+                   NULL);
     }
     expect_bad(rest_request(&rest, "PUT", "/kv/untouched?if_revision=3", "If-Match: \"2\"\r\n",
-                        slice_text("{\"value\":\"2\"}")),
+                            slice_text("{\"value\":\"2\"}")),
                "contradict");
     expect_bad(rest_put(&rest, "/kv/untouched?if_revision=x", "{\"value\":\"2\"}"), "a revision");
 }

@@ -37,7 +37,7 @@ static void tear_down(void)
 static void network_stats(void *arg, struct network_stats *out)
 {
     (void)arg;
-    *out = (struct network_stats) { .frames_out = 77 };
+    *out = (struct network_stats){ .frames_out = 77 };
 }
 
 static void redirecting(struct api_config *config)
@@ -98,7 +98,8 @@ TEST(each_outcome_of_a_write_is_reported_correctly)
                 : kind == 2 ? rest_delete(&rest, "/kv?prefix=a")
                             : rest_post(&rest, "/batch",
                                         "{\"operations\":[{\"type\":\"delete\",\"key\":\"a\"}]}");
-            rest_expect_error(response, rows[i].status, rows[i].code, rows[i].outcome_name, NULL, NULL);
+            rest_expect_error(response, rows[i].status, rows[i].code, rows[i].outcome_name, NULL,
+                              NULL);
             ck_assert_msg(retryable(response) == rows[i].retryable, "row %zu", i);
             ck_assert_str_eq(rest_header(response, "Retry-After"), rows[i].retry_after ? "1" : "");
         }
@@ -341,10 +342,10 @@ TEST(cluster_info_comes_from_the_leader)
     info.last = 50;
     info.n = 3;
     for (uint32_t i = 0; i < 3; i++)
-        info.members[i] = (struct info_member) { .id = 0x1000 + i + 1,
-                                                 .match = 50 - 20 * (i / 2),
-                                                 .silence_ms = i == 2 ? UINT64_MAX : i,
-                                                 .voter = i != 2 };
+        info.members[i] = (struct info_member){ .id = 0x1000 + i + 1,
+                                                .match = 50 - 20 * (i / 2),
+                                                .silence_ms = i == 2 ? UINT64_MAX : i,
+                                                .voter = i != 2 };
     node->info = &info;
     const struct rest_response *response = rest_get(&rest, "/cluster/info");
     rest_expect(response, 200);
@@ -381,17 +382,28 @@ TEST(cluster_info_without_a_leader_reports_the_local_view)
 }
 
 /* One obstacle of each kind that the probes tell apart.  The node's own are in serving.c. */
-static const struct obstacle
-    stalled = { "disk_stalled", "disk stalled", "the disk has stalled", PART_DISK,
-                .etcd_check = "serializable_read" },
-    leaderless = { "no_leader", "leader unknown", "no leader", PART_LEADER,
-                   .etcd_check = "linearizable_read", .is_waiting = true },
-    stopping = { "shutting_down", "node stopping", "it is stopping", PART_NODE,
-                 .refusal = ERR_SHUTTING_DOWN },
-    differs = { "state_differs", "state differs", "its data differs", PART_STATE,
-                .etcd_check = "data_corruption", .etcd_alarm = "CORRUPT" },
-    witness = { "witness", "witness without data", "a witness", PART_NODE,
-                .etcd_check = "serializable_read", .is_permanent = true };
+static const struct obstacle stalled = { "disk_stalled", "disk stalled", "the disk has stalled",
+                                         PART_DISK, .etcd_check = "serializable_read" },
+                             leaderless = { "no_leader",
+                                            "leader unknown",
+                                            "no leader",
+                                            PART_LEADER,
+                                            .etcd_check = "linearizable_read",
+                                            .is_waiting = true },
+                             stopping = { "shutting_down", "node stopping", "it is stopping",
+                                          PART_NODE, .refusal = ERR_SHUTTING_DOWN },
+                             differs = { "state_differs",
+                                         "state differs",
+                                         "its data differs",
+                                         PART_STATE,
+                                         .etcd_check = "data_corruption",
+                                         .etcd_alarm = "CORRUPT" },
+                             witness = { "witness",
+                                         "witness without data",
+                                         "a witness",
+                                         PART_NODE,
+                                         .etcd_check = "serializable_read",
+                                         .is_permanent = true };
 
 TEST(health_reports_the_cause_of_failure)
 {
@@ -413,7 +425,8 @@ TEST(health_reports_the_cause_of_failure)
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         node->err = rows[i].err;
-        node->status.obstacles = (struct obstacles){ rows[i].obstacle != NULL, { rows[i].obstacle } };
+        node->status.obstacles =
+            (struct obstacles){ rows[i].obstacle != NULL, { rows[i].obstacle } };
         node->status.no_space = rows[i].full;
         const struct rest_response *response = rest_get(&rest, "/health");
         rest_expect(response, rows[i].status);

@@ -1,5 +1,5 @@
-/* test_rest_snapshot.c - GET /snapshot over a scripted node: all of it, with its headers; no more in
- * memory than two parts; and nothing left behind when the client or the server goes. */
+/* test_rest_snapshot.c - GET /snapshot over a scripted node: all of it, with its headers; no more
+ * in memory than two parts; and nothing left behind when the client or the server goes. */
 #include "tests/api/fake_node.h"
 #include "tests/api/rest_fixture.h"
 #include "tests/support/secure_socket.h"
@@ -21,8 +21,12 @@ static struct rest rest;
 static void set_up(void)
 {
     node = fake_node_new();
-    node->copy = (struct snapshot_info){ .index = 39, .term = 7, .revision = 58, .keys = 5,
-                                         .size = 4 * PART + 3, .digest = 0xabcdef,
+    node->copy = (struct snapshot_info){ .index = 39,
+                                         .term = 7,
+                                         .revision = 58,
+                                         .keys = 5,
+                                         .size = 4 * PART + 3,
+                                         .digest = 0xabcdef,
                                          .checksum = 0x0123456789abcdefULL };
     struct rest_backend backend = { node, NULL, NULL };
     rest_init(&rest, &backend, NULL);
@@ -66,7 +70,8 @@ static void ignore_sigpipe(void)
     signal(SIGPIPE, SIG_IGN);
 }
 
-TEST_SETTINGS(.set_up = set_up, .tear_down = tear_down, .before_all = ignore_sigpipe, .timeout_s = 60);
+TEST_SETTINGS(.set_up = set_up, .tear_down = tear_down, .before_all = ignore_sigpipe,
+              .timeout_s = 60);
 
 TEST(a_snapshot_arrives_complete_with_its_headers)
 {
@@ -200,8 +205,8 @@ TEST(freeing_the_server_releases_the_snapshot)
 
 TEST(other_methods_are_refused)
 {
-    rest_expect_error(rest_delete(&rest, "/snapshot"), 405, "method_not_allowed", "not_applied", NULL,
-                      "GET");
+    rest_expect_error(rest_delete(&rest, "/snapshot"), 405, "method_not_allowed", "not_applied",
+                      NULL, "GET");
     rest_expect_error(rest_get(&rest, "/snapshot?limit=3"), 400, "bad_request", "not_applied", NULL,
                       NULL);
 }

@@ -9,7 +9,8 @@ static bool print_keys(void *arg, const struct holdfast_change *change)
 {
     (void)arg;
     for (size_t i = 0; i < change->n_events; i++)
-        printf("%.*s\n", (int)change->events[i].kv.key.size, (const char *)change->events[i].kv.key.data);
+        printf("%.*s\n", (int)change->events[i].kv.key.size,
+               (const char *)change->events[i].kv.key.data);
     return fflush(stdout) == 0;
 }
 

@@ -18,8 +18,13 @@ static uint32_t witnesses; /* a set of nodes */
 
 static struct cluster *reliable_cluster(uint32_t n, uint64_t seed)
 {
-    struct cluster_options options = { .n = n, .seed = seed, .delay_min_ms = 1, .delay_max_ms = 2,
-                                       .disk_min_ms = 1, .disk_max_ms = 3, .witnesses = witnesses };
+    struct cluster_options options = { .n = n,
+                                       .seed = seed,
+                                       .delay_min_ms = 1,
+                                       .delay_max_ms = 2,
+                                       .disk_min_ms = 1,
+                                       .disk_max_ms = 3,
+                                       .witnesses = witnesses };
     return cluster_new(&options);
 }
 
@@ -86,14 +91,17 @@ static bool has_divergence(struct cluster *cluster, void *arg)
     return divergence_of(cluster, expected->node) == expected->divergence;
 }
 
-static void await_divergence(struct cluster *cluster, uint32_t node, enum state_divergence divergence)
+static void await_divergence(struct cluster *cluster, uint32_t node,
+                             enum state_divergence divergence)
 {
     struct expected expected = { node, divergence };
     ck_assert_msg(cluster_run_until(cluster, has_divergence, &expected, SOON_MS),
-                  "node %u: divergence %d, not %d", node, (int)divergence_of(cluster, node), (int)divergence);
+                  "node %u: divergence %d, not %d", node, (int)divergence_of(cluster, node),
+                  (int)divergence);
 }
 
-static struct memory_row *stored_row(struct memory_disk *disk, enum state_table table, const char *key)
+static struct memory_row *stored_row(struct memory_disk *disk, enum state_table table,
+                                     const char *key)
 {
     struct memory_row *row = memory_table_seek(&disk->tables[table], slice_text(key));
     ck_assert_msg(row != NULL && slice_equal(row->key, slice_text(key)), "the state is flushed");
@@ -112,7 +120,8 @@ static uint64_t alter(struct cluster *cluster, uint32_t node)
     ck_assert(index_row_decode(before, &row));
     row.value_checksum ^= 1;
     struct slice after = index_row_encode(&row, buf), key = slice_text("a");
-    uint64_t difference = row_checksum(TABLE_KEYS, key, after) - row_checksum(TABLE_KEYS, key, before);
+    uint64_t difference =
+        row_checksum(TABLE_KEYS, key, after) - row_checksum(TABLE_KEYS, key, before);
     memory_table_set(disk, TABLE_KEYS, key, after);
     return difference;
 }
@@ -183,7 +192,8 @@ TEST(a_diverged_follower_refuses_clients_but_still_votes)
     serves(cluster, leader);
     serves(cluster, other);
 
-    cluster_crash(cluster, leader, 0); /* now nothing goes without the diverged node's log and vote */
+    cluster_crash(cluster, leader,
+                  0); /* now nothing goes without the diverged node's log and vote */
     for (int i = 0; i < 3; i++) {
         ck_assert_uint_eq(must_lead(cluster), other);
         cluster_run(cluster, 1000);

@@ -28,9 +28,12 @@ static void must_put(struct cluster *cluster, uint32_t node, uint64_t timeout_ms
 
 static struct cluster *start(uint32_t n, uint32_t write_ms, uint32_t one_way_ms)
 {
-    struct cluster *cluster = cluster_new(&(struct cluster_options){
-        .n = n, .seed = 5, .delay_min_ms = one_way_ms, .delay_max_ms = one_way_ms + 1,
-        .disk_min_ms = write_ms, .disk_max_ms = write_ms + 1 });
+    struct cluster *cluster = cluster_new(&(struct cluster_options){ .n = n,
+                                                                     .seed = 5,
+                                                                     .delay_min_ms = one_way_ms,
+                                                                     .delay_max_ms = one_way_ms + 1,
+                                                                     .disk_min_ms = write_ms,
+                                                                     .disk_max_ms = write_ms + 1 });
     must_put(cluster, 0, LONG_MS);
     cluster_run(cluster, 3000 + 10 * write_ms); /* the announcements */
     return cluster;
@@ -167,7 +170,8 @@ static const struct {
     { FOLLOWER_BITS, FOLLOWER_BITS, COLD_US, 10, 2400, false },
 };
 
-LOOP_TEST(a_node_that_has_waited_for_pages_may_fall_silent_for_longer, 0, sizeof pauses / sizeof pauses[0])
+LOOP_TEST(a_node_that_has_waited_for_pages_may_fall_silent_for_longer, 0,
+          sizeof pauses / sizeof pauses[0])
 {
     struct cluster *cluster = start(3, 1, 1);
     uint32_t leader = (uint32_t)cluster_leader(cluster);

@@ -113,8 +113,8 @@ TEST(a_follower_that_hears_the_leader_but_cannot_answer_is_not_ready)
 
 TEST(a_follower_that_returns_from_a_partition_is_not_ready_before_it_has_caught_up)
 {
-    start((struct cluster_options){ .n = 3, .log_keep = 5, .snapshot_chunk = 4096,
-                                    .snapshot_rate = 200 * 1000 });
+    start((struct cluster_options){
+        .n = 3, .log_keep = 5, .snapshot_chunk = 4096, .snapshot_rate = 200 * 1000 });
     cluster_isolate(cluster, follower, true);
     put_large_values(100);
     cluster_run(cluster, NOTICE_MS);

@@ -1,7 +1,7 @@
 /* test_tolerance.c - which voters the leader says may fail, and what happens when they do. */
 #include "src/node/membership/configs.h"
-#include "tests/raft/raft_fixture.h"
 #include "tests/node/cluster.h"
+#include "tests/raft/raft_fixture.h"
 #include "tests/support/test.h"
 
 #include <holdfast/log.h>
@@ -47,8 +47,12 @@ static enum err put(uint32_t i)
 static void set_up(const struct scene *scene, uint64_t seed)
 {
     uint32_t copies = scene->n - scene->witness;
-    cluster = cluster_new(&(struct cluster_options){ .n = scene->n, .seed = seed, .delay_min_ms = 1, .delay_max_ms = 4,
-                                                     .witnesses = (uint32_t)scene->witness << copies });
+    cluster =
+        cluster_new(&(struct cluster_options){ .n = scene->n,
+                                               .seed = seed,
+                                               .delay_min_ms = 1,
+                                               .delay_max_ms = 4,
+                                               .witnesses = (uint32_t)scene->witness << copies });
     cluster_run(cluster, 3000);
     for (uint32_t i = 0; i < scene->n; i++)
         at[i] = i < copies ? ((uint32_t)cluster_leader(cluster) + i) % copies : i;
@@ -67,7 +71,9 @@ static uint8_t ask_leader(uint32_t n, unsigned *needed)
     *needed = 0;
     for (uint32_t i = 0; i < n; i++)
         for (uint32_t j = 0; j < op.n_info; j++)
-            *needed |= (unsigned)(op.info[j].is_needed && op.info[j].id == cluster_id(cluster, at[i])) << i;
+            *needed |=
+                (unsigned)(op.info[j].is_needed && op.info[j].id == cluster_id(cluster, at[i]))
+                << i;
     return op.may_fail;
 }
 
@@ -93,14 +99,16 @@ static void check_promise(const struct scene *scene, uint8_t may_fail, unsigned 
 {
     for (unsigned failed = 1; failed < 1u << scene->n; failed++)
         if (__builtin_popcount(failed) == (may_fail > 0 ? may_fail : 1) && !(failed & needed))
-            ck_assert_msg(survives(scene, failed), "cuts \"%s\": it stops without %#x", scene->cuts, failed);
+            ck_assert_msg(survives(scene, failed), "cuts \"%s\": it stops without %#x", scene->cuts,
+                          failed);
 }
 
 TEST_SETTINGS(.before_all = test_log_errors_only);
 
 TEST(the_figure_follows_from_members_and_links)
 {
-    for (const struct scene *scene = scenes; scene < scenes + sizeof scenes / sizeof *scenes; scene++) {
+    for (const struct scene *scene = scenes; scene < scenes + sizeof scenes / sizeof *scenes;
+         scene++) {
         unsigned needed;
         set_up(scene, 1);
         uint8_t may_fail = ask_leader(scene->n, &needed);
@@ -109,7 +117,8 @@ TEST(the_figure_follows_from_members_and_links)
                       "scene %td: %u may fail, and %#x may not", scene - scenes, may_fail, needed);
         check_promise(scene, may_fail, needed);
         for (unsigned one = 1; one <= needed; one *= 2)
-            ck_assert_msg(!(one & needed) || !survives(scene, one), "scene %td: %#x may fail", scene - scenes, one);
+            ck_assert_msg(!(one & needed) || !survives(scene, one), "scene %td: %#x may fail",
+                          scene - scenes, one);
     }
 }
 
@@ -141,7 +150,8 @@ TEST(a_joint_configuration_needs_both_majorities)
     set_up(&(struct scene){ .n = 3, .cuts = "" }, 1);
     cluster_crash(cluster, at[2], 0);
     at[3] = cluster_add_joiner(cluster, at[0]);
-    struct member_change change = { .type = MEMBER_REPLACE, .id = cluster_id(cluster, at[2]),
+    struct member_change change = { .type = MEMBER_REPLACE,
+                                    .id = cluster_id(cluster, at[2]),
                                     .new_id = cluster_id(cluster, at[3]) };
     strcpy(change.raft_addr, cluster_raft_addr(cluster, at[3]));
     client_change(cluster, at[0], &op, &change, SETTLE_MS);

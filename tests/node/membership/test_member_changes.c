@@ -1,5 +1,5 @@
-/* test_member_changes.c - changes of the members, on several real nodes with memory disks, a network and
- * a clock that the test owns. */
+/* test_member_changes.c - changes of the members, on several real nodes with memory disks, a
+ * network and a clock that the test owns. */
 #include "tests/node/cluster.h"
 #include "tests/storage/memory_faults.h"
 #include "tests/support/test.h"
@@ -11,8 +11,12 @@
 
 static struct cluster *reliable_cluster(uint32_t n, uint64_t seed)
 {
-    struct cluster_options options = { .n = n, .seed = seed, .delay_min_ms = 1, .delay_max_ms = 2,
-                                       .disk_min_ms = 1, .disk_max_ms = 3 };
+    struct cluster_options options = { .n = n,
+                                       .seed = seed,
+                                       .delay_min_ms = 1,
+                                       .delay_max_ms = 2,
+                                       .disk_min_ms = 1,
+                                       .disk_max_ms = 3 };
     struct cluster *cluster = cluster_new(&options);
     ck_assert_int_ge(cluster_await_leader(cluster), 0);
     cluster_run(cluster, 1000);
@@ -92,7 +96,10 @@ static void await(struct cluster *cluster, uint32_t at, uint32_t i, bool member,
 {
     struct wanted wanted = { at, i, voter, member };
     ck_assert_msg(cluster_run_until(cluster, is_as_wanted, &wanted, 20000),
-                  "node %u sees node %u as %s", at, i, !member ? "gone" : voter ? "voter" : "learner");
+                  "node %u sees node %u as %s", at, i,
+                  !member ? "gone"
+                  : voter ? "voter"
+                          : "learner");
 }
 
 static uint32_t join(struct cluster *cluster, uint32_t via)
@@ -109,7 +116,8 @@ static bool knows_removal(struct cluster *cluster, void *arg)
 
 static void await_removal(struct cluster *cluster, uint32_t i)
 {
-    ck_assert_msg(cluster_run_until(cluster, knows_removal, &i, 20000), "node %u learns of its removal", i);
+    ck_assert_msg(cluster_run_until(cluster, knows_removal, &i, 20000),
+                  "node %u learns of its removal", i);
 }
 
 static void set_log_level(void)
@@ -262,8 +270,8 @@ TEST(a_removal_can_be_repeated_at_any_moment)
         struct client_op first, second;
         client_change(cluster, leader, &first, &wish, 5000);
         cluster_run(cluster, ms);
-        ck_assert_msg(change(cluster, leader, &wish, &second) == OK, "after %u ms: %s", (unsigned)ms,
-                      second.why);
+        ck_assert_msg(change(cluster, leader, &wish, &second) == OK, "after %u ms: %s",
+                      (unsigned)ms, second.why);
         client_wait(&first);
         ck_assert_int_eq(first.err, OK);
         cluster_free(cluster);
@@ -283,7 +291,8 @@ TEST(a_removed_node_refuses_writes_as_safe_to_retry)
         client_get(cluster, gone, &get, "a", CONSISTENCY_LINEARIZABLE, 5000);
         client_wait(&put);
         client_wait(&get);
-        ck_assert_msg(get.err == ERR_SHUTTING_DOWN, "seed %u: %s", (unsigned)seed, err_name(get.err));
+        ck_assert_msg(get.err == ERR_SHUTTING_DOWN, "seed %u: %s", (unsigned)seed,
+                      err_name(get.err));
         ck_assert_uint_lt(cluster_now(cluster) - before_ms, 500);
         ck_assert_msg(put.outcome == OUTCOME_NOT_APPLIED, "seed %u: %s", (unsigned)seed,
                       err_name(put.err));
@@ -299,7 +308,8 @@ TEST(a_dead_node_is_replaced_in_one_step)
     uint32_t leader = must_lead(cluster), dead = (leader + 1) % 3;
     cluster_crash(cluster, dead, 0);
     uint32_t new = cluster_add_joiner(cluster, leader);
-    struct member_change replace = { .type = MEMBER_REPLACE, .id = cluster_id(cluster, dead),
+    struct member_change replace = { .type = MEMBER_REPLACE,
+                                     .id = cluster_id(cluster, dead),
                                      .new_id = cluster_id(cluster, new) };
     snprintf(replace.raft_addr, sizeof replace.raft_addr, "%s", cluster_raft_addr(cluster, new));
     must_change(cluster, leader, replace);
@@ -325,7 +335,8 @@ TEST(a_replacement_is_finished_by_the_next_leader)
     uint32_t leader = must_lead(cluster);
     uint32_t new = cluster_add_joiner(cluster, leader);
     cluster_crash(cluster, new, 0); /* it does not catch up yet */
-    struct member_change replace = { .type = MEMBER_REPLACE, .id = cluster_id(cluster, leader),
+    struct member_change replace = { .type = MEMBER_REPLACE,
+                                     .id = cluster_id(cluster, leader),
                                      .new_id = cluster_id(cluster, new) };
     snprintf(replace.raft_addr, sizeof replace.raft_addr, "%s", cluster_raft_addr(cluster, new));
     must_change(cluster, leader, replace);
@@ -343,7 +354,8 @@ TEST(a_leader_that_is_replaced_transfers_leadership)
     uint32_t leader = must_lead(cluster);
     uint32_t new = join(cluster, leader);
     await(cluster, leader, new, true, true);
-    struct member_change replace = { .type = MEMBER_REPLACE, .id = cluster_id(cluster, leader),
+    struct member_change replace = { .type = MEMBER_REPLACE,
+                                     .id = cluster_id(cluster, leader),
                                      .new_id = cluster_id(cluster, new) };
     must_change(cluster, leader, replace);
     await_removal(cluster, leader);
@@ -358,9 +370,11 @@ TEST(all_voters_can_be_replaced_at_once)
     for (uint32_t old = 0; old < 2; old++) {
         uint32_t new = cluster_add_joiner(cluster, leader);
         cluster_crash(cluster, new, 0); /* so that both are ready at the same time */
-        struct member_change replace = { .type = MEMBER_REPLACE, .id = cluster_id(cluster, old),
+        struct member_change replace = { .type = MEMBER_REPLACE,
+                                         .id = cluster_id(cluster, old),
                                          .new_id = cluster_id(cluster, new) };
-        snprintf(replace.raft_addr, sizeof replace.raft_addr, "%s", cluster_raft_addr(cluster, new));
+        snprintf(replace.raft_addr, sizeof replace.raft_addr, "%s",
+                 cluster_raft_addr(cluster, new));
         must_change(cluster, leader, replace);
     }
     cluster_restart(cluster, 2);
@@ -389,7 +403,8 @@ TEST(of_two_concurrent_changes_exactly_one_is_accepted)
             ck_assert_msg(ops[i].err == OK || ops[i].err == ERR_CHANGE_UNDER_WAY, "seed %u: %s",
                           (unsigned)seed, err_name(ops[i].err));
         }
-        /* A leader that is to be removed hands over first: the second may then come after the first. */
+        /* A leader that is to be removed hands over first: the second may then come after the
+         * first. */
         int leader = cluster_leader(cluster);
         ck_assert_msg(accepted >= 1, "seed %u: %u accepted", (unsigned)seed, accepted);
         ck_assert_msg(accepted == 1 || leader >= 0, "seed %u: both", (unsigned)seed);
@@ -423,8 +438,10 @@ TEST(force_cannot_promote_a_learner_that_never_connected)
     ck_assert_int_eq(change(cluster, leader, &add, &op), OK);
     struct member_change promote = { .type = MEMBER_PROMOTE, .id = 77, .force = true };
     ck_assert_int_eq(change(cluster, leader, &promote, &op), ERR_QUORUM_AT_RISK);
-    struct member_change replace = { .type = MEMBER_REPLACE, .id = cluster_id(cluster, (leader + 1) % 3),
-                                     .new_id = 77, .force = true };
+    struct member_change replace = { .type = MEMBER_REPLACE,
+                                     .id = cluster_id(cluster, (leader + 1) % 3),
+                                     .new_id = 77,
+                                     .force = true };
     ck_assert_int_eq(change(cluster, leader, &replace, &op), ERR_QUORUM_AT_RISK);
     must_put(cluster, leader, "a", "1");
     cluster_free(cluster);
@@ -479,7 +496,8 @@ TEST(a_repeated_join_replaces_the_learner_at_the_same_address)
     struct cluster *cluster = reliable_cluster(3, 44);
     uint32_t leader = must_lead(cluster);
     uint32_t new = cluster_add_joiner(cluster, leader);
-    struct member_change lost = { .type = MEMBER_REPLACE, .id = cluster_id(cluster, (leader + 1) % 3),
+    struct member_change lost = { .type = MEMBER_REPLACE,
+                                  .id = cluster_id(cluster, (leader + 1) % 3),
                                   .new_id = 99 };
     snprintf(lost.raft_addr, sizeof lost.raft_addr, "%s", cluster_raft_addr(cluster, new));
     must_change(cluster, leader, lost);
@@ -554,9 +572,13 @@ TEST(a_learner_that_replaces_a_learner_takes_over_its_plan)
 
 TEST(a_new_member_of_a_busy_cluster_costs_one_copy_of_the_state)
 {
-    struct cluster *cluster = cluster_new(&(struct cluster_options){
-        .n = 3, .seed = 12, .delay_min_ms = 1, .delay_max_ms = 2, .disk_min_ms = 1,
-        .disk_max_ms = 3, .log_keep = 20 });
+    struct cluster *cluster = cluster_new(&(struct cluster_options){ .n = 3,
+                                                                     .seed = 12,
+                                                                     .delay_min_ms = 1,
+                                                                     .delay_max_ms = 2,
+                                                                     .disk_min_ms = 1,
+                                                                     .disk_max_ms = 3,
+                                                                     .log_keep = 20 });
     struct node_stats stats;
     uint32_t leader = must_lead(cluster);
     for (int i = 0; i < 500; i++)
@@ -583,7 +605,8 @@ TEST(a_learner_that_lost_its_disk_can_rejoin_immediately)
     cluster_run(cluster, 2000);
     struct member_change again = add;
     again.id = 99;
-    ck_assert_int_eq(change(cluster, leader, &again, &op), ERR_MEMBER_EXISTS); /* that one is alive */
+    ck_assert_int_eq(change(cluster, leader, &again, &op),
+                     ERR_MEMBER_EXISTS); /* that one is alive */
     cluster_crash(cluster, new, 0);
     ck_assert_msg(change(cluster, leader, &again, &op) == OK, "%s", op.why);
     cluster_free(cluster);

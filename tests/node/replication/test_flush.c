@@ -1,5 +1,5 @@
-/* test_flush.c - when applied changes go to the state store, and that work on many keys is done in parts; one node
- * in virtual time. */
+/* test_flush.c - when applied changes go to the state store, and that work on many keys is done in
+ * parts; one node in virtual time. */
 #include "src/node/node_private.h"
 #include "tests/node/cluster.h"
 #include "tests/support/test.h"
@@ -10,17 +10,19 @@
 #include <stdlib.h>
 
 enum {
-    FLUSH_MS = 1000, /* of the nodes of tests/node/cluster.c */
+    FLUSH_MS = 1000,        /* of the nodes of tests/node/cluster.c */
     CACHE_ROWS = 80 * 1000, /* small rows for which the nodes' 8 MiB do not suffice... */
     FEW_ROWS = 2 * 1000,    /* ...and for which they do */
     SOON_MS = FLUSH_MS / 20,
 };
 
-static void submit(struct cluster *cluster, const struct kv_op *ops, uint32_t n, void (*done)(struct op *),
-                   uint32_t *count)
+static void submit(struct cluster *cluster, const struct kv_op *ops, uint32_t n,
+                   void (*done)(struct op *), uint32_t *count)
 {
     struct op *op = malloc(sizeof *op);
-    *op = (struct op){ .type = OP_WRITE, .deadline_ms = cluster_now(cluster) + 5000, .done = done, .user = count };
+    *op = (struct op){
+        .type = OP_WRITE, .deadline_ms = cluster_now(cluster) + 5000, .done = done, .user = count
+    };
     op->write.command = command_encode_program(ops, n);
     node_submit(cluster_node(cluster, 0), op);
 }
@@ -43,7 +45,9 @@ static void set_keys(struct cluster *cluster, uint32_t *next, uint32_t n)
         uint32_t size = n < BATCH_OPS_ORDINARY ? n : BATCH_OPS_ORDINARY;
         for (uint32_t i = 0; i < size; i++) {
             snprintf(names[i], sizeof names[i], "%08u", (*next)++);
-            ops[i] = (struct kv_op){ .type = KV_SET, .key = slice_text(names[i]), .value = slice_text("v") };
+            ops[i] = (struct kv_op){ .type = KV_SET,
+                                     .key = slice_text(names[i]),
+                                     .value = slice_text("v") };
         }
         submit(cluster, ops, size, written, &done);
         batches++;
@@ -63,8 +67,8 @@ static struct node_status status(struct cluster *cluster)
 
 static struct cluster *flushed_node(void)
 {
-    struct cluster *cluster = cluster_new(&(struct cluster_options){ .n = 1, .seed = 3, .disk_min_ms = 1,
-                                                                     .disk_max_ms = 1 });
+    struct cluster *cluster = cluster_new(
+        &(struct cluster_options){ .n = 1, .seed = 3, .disk_min_ms = 1, .disk_max_ms = 1 });
     ck_assert_int_eq(cluster_await_leader(cluster), 0);
     cluster_run(cluster, 2 * FLUSH_MS);
     ck_assert_uint_eq(status(cluster).durable, status(cluster).applied);
@@ -139,8 +143,10 @@ TEST(a_large_count_does_not_block_other_requests)
     struct cluster *cluster = flushed_node();
     uint32_t next = 0, counted = 0;
     set_keys(cluster, &next, 50000);
-    struct op quick = { .type = OP_LIST, .list.query = { .prefix = slice_text("0"), .count_only = true },
-                        .done = ended, .user = &counted,
+    struct op quick = { .type = OP_LIST,
+                        .list.query = { .prefix = slice_text("0"), .count_only = true },
+                        .done = ended,
+                        .user = &counted,
                         .deadline_ms = cluster_now(cluster) + 1000 };
     struct op ops[] = { quick, quick };
     node_submit(cluster_node(cluster, 0), &ops[0]);
@@ -207,7 +213,8 @@ static void count_outcome(struct op *op)
 static void transfer(struct cluster *cluster, uint32_t to)
 {
     struct client_op op;
-    client_transfer(cluster, (uint32_t)cluster_await_leader(cluster), &op, cluster_id(cluster, to), 2000);
+    client_transfer(cluster, (uint32_t)cluster_await_leader(cluster), &op, cluster_id(cluster, to),
+                    2000);
     client_wait(&op);
     ck_assert_int_eq(cluster_await_leader(cluster), (int)to);
 }
@@ -215,8 +222,12 @@ static void transfer(struct cluster *cluster, uint32_t to)
 /* Node 0 follows node 1, and forwards `n` expensive deletes. */
 static struct cluster *cluster_with_expensive_deletes(uint32_t n)
 {
-    struct cluster *cluster = cluster_new(&(struct cluster_options){
-        .n = 3, .seed = 3, .delay_min_ms = 1, .delay_max_ms = 1, .disk_min_ms = 1, .disk_max_ms = 1 });
+    struct cluster *cluster = cluster_new(&(struct cluster_options){ .n = 3,
+                                                                     .seed = 3,
+                                                                     .delay_min_ms = 1,
+                                                                     .delay_max_ms = 1,
+                                                                     .disk_min_ms = 1,
+                                                                     .disk_max_ms = 1 });
     uint32_t next = 0;
     cluster_run(cluster, 2000);
     transfer(cluster, 1);
@@ -253,8 +264,10 @@ TEST(a_stopping_leader_leaves_expensive_writes_to_its_successor)
 TEST(a_flood_of_expensive_deletes_does_not_starve_other_writes)
 {
     static char value[100 * 1000];
-    const struct kv_op large[] = { { .type = KV_SET, .key = slice_text("k"), .value = slice_of(value, sizeof value) },
-                                   { .type = KV_GET, .key = slice_text("k") } };
+    const struct kv_op large[] = {
+        { .type = KV_SET, .key = slice_text("k"), .value = slice_of(value, sizeof value) },
+        { .type = KV_GET, .key = slice_text("k") }
+    };
     struct cluster *cluster = flushed_node();
     uint32_t next = 0, answers = 0;
     set_keys(cluster, &next, 2000);
@@ -275,7 +288,8 @@ TEST(a_flood_of_expensive_deletes_does_not_starve_other_writes)
 static struct state_store_ops warm_store;
 
 /* Its pages are evicted as soon as they arrive. */
-static enum err cold_get(struct state_store *store, enum state_table table, struct slice key, struct slice *value)
+static enum err cold_get(struct state_store *store, enum state_table table, struct slice key,
+                         struct slice *value)
 {
     store->pages_requested += store->no_wait;
     return store->no_wait ? ERR_OVERLOADED : warm_store.get(store, table, key, value);
@@ -290,7 +304,10 @@ LOOP_TEST(a_cold_get_waits_for_pages_until_its_deadline_or_eight_times, 0, 2)
 {
     struct cluster *cluster = flushed_node();
     struct node *node = cluster_node(cluster, 0);
-    struct op get = { .type = OP_GET, .get.key = slice_text("absent"), .deadline_ms = cluster_now(cluster) + 1000, .done = note_end };
+    struct op get = { .type = OP_GET,
+                      .get.key = slice_text("absent"),
+                      .deadline_ms = cluster_now(cluster) + 1000,
+                      .done = note_end };
     struct state_store_ops cold_store = warm_store = *node->state->ops;
     cold_store.get = cold_get;
     node->state->ops = &cold_store;
@@ -326,9 +343,14 @@ TEST(long_programs_do_not_starve_other_writes)
 LOOP_TEST(comparisons_on_a_large_value_do_not_starve_other_writes, 0, 2)
 {
     static char value[600 * 1000];
-    const struct kv_op set = { .type = KV_SET, .key = slice_text("k"), .value = slice_of(value, sizeof value) };
+    const struct kv_op set = { .type = KV_SET,
+                               .key = slice_text("k"),
+                               .value = slice_of(value, sizeof value) };
     const struct kv_op ops[] = {
-        { .type = KV_GUARD, .scope = _i ? SCOPE_PREFIX : SCOPE_KEY, .key = set.key, .aspect = ASPECT_VALUE,
+        { .type = KV_GUARD,
+          .scope = _i ? SCOPE_PREFIX : SCOPE_KEY,
+          .key = set.key,
+          .aspect = ASPECT_VALUE,
           .relation = RELATION_NE },
         { .type = KV_GUARD, .key = set.key, .aspect = ASPECT_VALUE, .relation = RELATION_NE },
         { .type = KV_DELETE, .key = set.key, .condition = CONDITION_REVISION },
@@ -349,8 +371,11 @@ LOOP_TEST(comparisons_on_a_large_value_do_not_starve_other_writes, 0, 2)
 /* How long `n` expensive deletes take.  Time passes while the node works. */
 static uint64_t expensive_deletes_ms(uint32_t n, bool others_write)
 {
-    struct cluster *cluster = cluster_new(&(struct cluster_options){ .n = 1, .seed = 3, .disk_min_ms = 1,
-                                                                     .disk_max_ms = 1, .slow_turns = 20,
+    struct cluster *cluster = cluster_new(&(struct cluster_options){ .n = 1,
+                                                                     .seed = 3,
+                                                                     .disk_min_ms = 1,
+                                                                     .disk_max_ms = 1,
+                                                                     .slow_turns = 20,
                                                                      .cache_bytes = 256 << 20 });
     uint32_t next = 0, failed = 0;
     ck_assert_int_eq(cluster_await_leader(cluster), 0);
@@ -386,7 +411,9 @@ TEST(gets_of_large_values_in_batches_do_not_starve_other_writes)
     enum { GETS = 20, SIZE = 64 * 1024 };
     static char value[SIZE];
     struct cluster *cluster = flushed_node();
-    const struct kv_op set = { .type = KV_SET, .key = slice_text("large"), .value = slice_of(value, SIZE) };
+    const struct kv_op set = { .type = KV_SET,
+                               .key = slice_text("large"),
+                               .value = slice_of(value, SIZE) };
     const struct kv_op get = { .type = KV_GET, .key = slice_text("large") };
     const struct kv_op stored[] = { no_change, get, get }, own[] = { set, get, get };
     uint32_t next = 0, stores = 0, answers = 0;
@@ -407,18 +434,26 @@ TEST(transactions_over_many_keys_do_not_starve_other_writes)
     enum { EACH = 5 };
     static char value[1000];
     struct cluster *cluster = flushed_node();
-    const struct kv_op compare[] = { { .type = KV_GUARD, .scope = SCOPE_PREFIX, .key = slice_text("0"),
-                                       .aspect = ASPECT_VERSION, .relation = RELATION_EQ, .number = 1 },
+    const struct kv_op compare[] = { { .type = KV_GUARD,
+                                       .scope = SCOPE_PREFIX,
+                                       .key = slice_text("0"),
+                                       .aspect = ASPECT_VERSION,
+                                       .relation = RELATION_EQ,
+                                       .number = 1 },
                                      no_change };
-    const struct kv_op list[] = { { KV_GET, SCOPE_PREFIX, slice_text("large"), .number = 100 }, no_change };
-    const struct kv_op few[] = { { KV_GET, SCOPE_PREFIX, slice_text("0"), .number = 3 }, no_change };
+    const struct kv_op list[] = { { KV_GET, SCOPE_PREFIX, slice_text("large"), .number = 100 },
+                                  no_change };
+    const struct kv_op few[] = { { KV_GET, SCOPE_PREFIX, slice_text("0"), .number = 3 },
+                                 no_change };
     uint32_t next = 0, answers = 0, quick = 0, stored = 0;
     char names[100][16];
     struct kv_op sets[100];
     set_keys(cluster, &next, 5000);
     for (int i = 0; i < 100; i++) {
         snprintf(names[i], sizeof names[i], "large%d", i);
-        sets[i] = (struct kv_op){ .type = KV_SET, .key = slice_text(names[i]), .value = slice_of(value, sizeof value) };
+        sets[i] = (struct kv_op){ .type = KV_SET,
+                                  .key = slice_text(names[i]),
+                                  .value = slice_of(value, sizeof value) };
     }
     submit(cluster, sets, 100, written, &stored);
     while (stored == 0)

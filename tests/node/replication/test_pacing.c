@@ -11,8 +11,13 @@ enum { LINGER_MS = 40 };
 
 static struct cluster *paced_cluster(uint32_t n, uint64_t seed)
 {
-    return cluster_new(&(struct cluster_options){ .n = n, .seed = seed, .delay_min_ms = 1, .delay_max_ms = 2,
-                                                  .disk_min_ms = 1, .disk_max_ms = 2, .linger_ms = LINGER_MS });
+    return cluster_new(&(struct cluster_options){ .n = n,
+                                                  .seed = seed,
+                                                  .delay_min_ms = 1,
+                                                  .delay_max_ms = 2,
+                                                  .disk_min_ms = 1,
+                                                  .disk_max_ms = 2,
+                                                  .linger_ms = LINGER_MS });
 }
 
 static uint32_t must_lead(struct cluster *cluster)
@@ -69,8 +74,8 @@ TEST(followers_needed_for_a_commit_get_entries_immediately)
         struct cluster *cluster = paced_cluster(cases[i].nodes, 7);
         uint32_t leader = must_lead(cluster);
         put_some(cluster, leader, 30);
-        ck_assert_msg(lingering(cluster, leader, cases[i].nodes) == cases[i].lingering, "%u of %u nodes",
-                      lingering(cluster, leader, cases[i].nodes), cases[i].nodes);
+        ck_assert_msg(lingering(cluster, leader, cases[i].nodes) == cases[i].lingering,
+                      "%u of %u nodes", lingering(cluster, leader, cases[i].nodes), cases[i].nodes);
         cluster_free(cluster);
     }
 }
@@ -81,7 +86,8 @@ TEST(delayed_entries_are_sent_in_batches)
     uint32_t leader = must_lead(cluster);
     put_some(cluster, leader, 30);
     uint32_t slow = follower(cluster, leader, true), quick = follower(cluster, leader, false);
-    uint64_t to_slow = cluster_bulk_sends(cluster, leader, slow), to_quick = cluster_bulk_sends(cluster, leader, quick);
+    uint64_t to_slow = cluster_bulk_sends(cluster, leader, slow),
+             to_quick = cluster_bulk_sends(cluster, leader, quick);
     put_some(cluster, leader, 100);
     ck_assert_uint_ge(cluster_bulk_sends(cluster, leader, quick) - to_quick, 100);
     ck_assert_uint_le(cluster_bulk_sends(cluster, leader, slow) - to_slow, 30);
@@ -93,7 +99,8 @@ TEST(delayed_entries_are_sent_in_batches)
     cluster_free(cluster);
 }
 
-/* The first wait is only the rest of an interval, which may be too short to show which follower is faster. */
+/* The first wait is only the rest of an interval, which may be too short to show which follower is
+ * faster. */
 LOOP_TEST(a_silent_follower_costs_at_most_two_batching_delays, 1, 21)
 {
     struct cluster *cluster = paced_cluster(3, (uint64_t)_i);
@@ -161,13 +168,19 @@ TEST(a_lagging_follower_gets_entries_without_delay)
     cluster_free(cluster);
 }
 
-/* It answers quickly, but has nothing to acknowledge: a commit that counted on it would wait for the
- * other one's moment each time. */
+/* It answers quickly, but has nothing to acknowledge: a commit that counted on it would wait for
+ * the other one's moment each time. */
 TEST(commits_do_not_rely_on_a_follower_that_fetches_a_snapshot)
 {
-    struct cluster *cluster = cluster_new(&(struct cluster_options){
-        .n = 3, .seed = 14, .delay_min_ms = 1, .delay_max_ms = 2, .disk_min_ms = 1, .disk_max_ms = 2,
-        .linger_ms = LINGER_MS, .log_keep = 10, .snapshot_chunk = 64 });
+    struct cluster *cluster = cluster_new(&(struct cluster_options){ .n = 3,
+                                                                     .seed = 14,
+                                                                     .delay_min_ms = 1,
+                                                                     .delay_max_ms = 2,
+                                                                     .disk_min_ms = 1,
+                                                                     .disk_max_ms = 2,
+                                                                     .linger_ms = LINGER_MS,
+                                                                     .log_keep = 10,
+                                                                     .snapshot_chunk = 64 });
     uint32_t leader = must_lead(cluster);
     put_some(cluster, leader, 30);
     uint32_t away = follower(cluster, leader, false);
@@ -193,8 +206,11 @@ TEST(commits_do_not_rely_on_a_follower_that_fetches_a_snapshot)
 
 TEST(a_batching_delay_of_zero_delays_no_follower)
 {
-    struct cluster *cluster = cluster_new(&(struct cluster_options){ .n = 3, .seed = 13, .delay_min_ms = 1,
-                                                                     .delay_max_ms = 2, .disk_min_ms = 1,
+    struct cluster *cluster = cluster_new(&(struct cluster_options){ .n = 3,
+                                                                     .seed = 13,
+                                                                     .delay_min_ms = 1,
+                                                                     .delay_max_ms = 2,
+                                                                     .disk_min_ms = 1,
                                                                      .disk_max_ms = 2 });
     uint32_t leader = must_lead(cluster);
     put_some(cluster, leader, 30);
@@ -207,7 +223,11 @@ enum { LINK_RATE = 32 * PACE_RATE_MIN };
 /* Three seconds in which commits take 1 ms, or 5 ms above `harmless_rate`.  Returns the rate. */
 static uint64_t transfer(struct transfer_pace *pace, uint64_t commits, uint64_t harmless_rate)
 {
-    enum { STEP_US = 100, CHUNK = LINK_RATE / (1000000 / STEP_US), PER_S = 1000000 / PACE_INTERVAL_US };
+    enum {
+        STEP_US = 100,
+        CHUNK = LINK_RATE / (1000000 / STEP_US),
+        PER_S = 1000000 / PACE_INTERVAL_US
+    };
     uint64_t bytes = 0, now_us = pace->since_us;
     for (int i = 0; i < 3 * PER_S; i++) {
         for (; now_us < pace->since_us + PACE_INTERVAL_US; now_us += STEP_US)
@@ -215,7 +235,8 @@ static uint64_t transfer(struct transfer_pace *pace, uint64_t commits, uint64_t 
                 transfer_pace_charge(pace, now_us, CHUNK);
         bytes += pace->bytes;
         uint64_t us = pace->bytes * PER_S > harmless_rate ? 5000 : 1000;
-        transfer_pace_update(pace, now_us, pace->commits + commits, pace->commits_us + commits * us, true);
+        transfer_pace_update(pace, now_us, pace->commits + commits, pace->commits_us + commits * us,
+                             true);
     }
     return bytes / 3;
 }

@@ -11,7 +11,8 @@
 
 enum { READER = 1, WRITER = 2, ADMIN = 3, PERSON = 4, LATE = 5 }; /* ids of tokens */
 
-static const struct credential root = { .kind = CREDENTIAL_ROOT }, no_credential = { .kind = CREDENTIAL_NONE };
+static const struct credential root = { .kind = CREDENTIAL_ROOT },
+                               no_credential = { .kind = CREDENTIAL_NONE };
 
 static struct credential token(uint64_t id)
 {
@@ -56,7 +57,8 @@ static bool is_done(struct cluster *cluster, void *arg)
     return ((struct request *)arg)->done;
 }
 
-static struct request new_request(struct cluster *cluster, uint32_t node, struct credential credential, enum op_type type)
+static struct request new_request(struct cluster *cluster, uint32_t node,
+                                  struct credential credential, enum op_type type)
 {
     struct request request = { .cluster = cluster, .node = node };
     request.op.type = type;
@@ -75,15 +77,16 @@ static enum err submit(struct request *request)
     return request->op.err;
 }
 
-static enum err submit_command(struct cluster *cluster, uint32_t node, struct credential credential, struct blob *command)
+static enum err submit_command(struct cluster *cluster, uint32_t node, struct credential credential,
+                               struct blob *command)
 {
     struct request request = new_request(cluster, node, credential, OP_WRITE);
     request.op.write.command = command;
     return submit(&request);
 }
 
-static struct request write_ops(struct cluster *cluster, uint32_t node, struct credential credential,
-                                const struct kv_op *ops, uint32_t n)
+static struct request write_ops(struct cluster *cluster, uint32_t node,
+                                struct credential credential, const struct kv_op *ops, uint32_t n)
 {
     struct request request = new_request(cluster, node, credential, OP_WRITE);
     request.op.write.command = command_encode_program(ops, n);
@@ -91,21 +94,24 @@ static struct request write_ops(struct cluster *cluster, uint32_t node, struct c
     return request;
 }
 
-static enum err put(struct cluster *cluster, uint32_t node, struct credential credential, const char *key)
+static enum err put(struct cluster *cluster, uint32_t node, struct credential credential,
+                    const char *key)
 {
     struct kv_op op = { .type = KV_SET, .key = slice_text(key), .value = slice_text("v") };
     struct request request = write_ops(cluster, node, credential, &op, 1);
     return request.op.err;
 }
 
-static enum err get(struct cluster *cluster, uint32_t node, struct credential credential, const char *key)
+static enum err get(struct cluster *cluster, uint32_t node, struct credential credential,
+                    const char *key)
 {
     struct request request = new_request(cluster, node, credential, OP_GET);
     request.op.get.key = slice_text(key);
     return submit(&request);
 }
 
-static enum err list(struct cluster *cluster, uint32_t node, struct credential credential, const char *prefix)
+static enum err list(struct cluster *cluster, uint32_t node, struct credential credential,
+                     const char *prefix)
 {
     struct request request = new_request(cluster, node, credential, OP_LIST);
     request.op.list.query = (struct list_query){ .prefix = slice_text(prefix), .limit = 10 };
@@ -114,7 +120,8 @@ static enum err list(struct cluster *cluster, uint32_t node, struct credential c
     return err;
 }
 
-static enum err count(struct cluster *cluster, uint32_t node, struct credential credential, const char *prefix)
+static enum err count(struct cluster *cluster, uint32_t node, struct credential credential,
+                      const char *prefix)
 {
     struct request request = new_request(cluster, node, credential, OP_LIST);
     request.op.list.query = (struct list_query){ .prefix = slice_text(prefix), .count_only = true };
@@ -135,7 +142,9 @@ static enum err set_role(struct cluster *cluster, struct credential credential, 
 
 static struct auth_token token_of(uint64_t id, const char *name, const char *role)
 {
-    struct auth_token made = { .id = id, .name = slice_text(name), .n_roles = 1, .roles = { slice_text(role) } };
+    struct auth_token made = {
+        .id = id, .name = slice_text(name), .n_roles = 1, .roles = { slice_text(role) }
+    };
     memset(made.digest, (int)id, sizeof made.digest);
     return made;
 }
@@ -147,23 +156,33 @@ static void must_set_token(struct cluster *cluster, const struct auth_token *mad
 
 static struct auth_permission on_prefix(enum auth_access access, const char *prefix)
 {
-    return (struct auth_permission){ .scope = GRANT_PREFIX, .access = access, .key = slice_text(prefix) };
+    return (struct auth_permission){ .scope = GRANT_PREFIX,
+                                     .access = access,
+                                     .key = slice_text(prefix) };
 }
 
-/* Three nodes; a reader and a writer of app/, an administrator of members, a person with a certificate. */
+/* Three nodes; a reader and a writer of app/, an administrator of members, a person with a
+ * certificate. */
 static struct cluster *guarded(uint64_t seed)
 {
-    struct cluster_options options = { .n = 3, .seed = seed, .delay_min_ms = 1, .delay_max_ms = 2,
-                                       .disk_min_ms = 1, .disk_max_ms = 3 };
+    struct cluster_options options = { .n = 3,
+                                       .seed = seed,
+                                       .delay_min_ms = 1,
+                                       .delay_max_ms = 2,
+                                       .disk_min_ms = 1,
+                                       .disk_max_ms = 3 };
     struct cluster *cluster = cluster_new(&options);
     struct auth_token person = token_of(PERSON, "person", "reader");
-    struct auth_token tokens[] = { token_of(READER, "reads", "reader"), token_of(WRITER, "writes", "writer"),
+    struct auth_token tokens[] = { token_of(READER, "reads", "reader"),
+                                   token_of(WRITER, "writes", "writer"),
                                    token_of(ADMIN, "admin", "members") };
     ck_assert_int_ge(cluster_await_leader(cluster), 0);
     ck_assert_int_eq(set_role(cluster, root, "reader", on_prefix(ACCESS_READ, "app/")), OK);
     ck_assert_int_eq(set_role(cluster, root, "writer", on_prefix(ACCESS_WRITE, "app/")), OK);
-    ck_assert_int_eq(set_role(cluster, root, "members",
-                              (struct auth_permission){ .scope = GRANT_ADMIN, .areas = AREA_MEMBERS }), OK);
+    ck_assert_int_eq(
+        set_role(cluster, root, "members",
+                 (struct auth_permission){ .scope = GRANT_ADMIN, .areas = AREA_MEMBERS }),
+        OK);
     for (int i = 0; i < 3; i++)
         must_set_token(cluster, &tokens[i]);
     person.certificate = true;
@@ -195,7 +214,8 @@ TEST(permissions_cover_every_key_that_is_read_or_written)
         ck_assert_int_eq(put(cluster, node, token(WRITER), "app/b"), OK);
         ck_assert_int_eq(put(cluster, node, token(WRITER), "apple"), ERR_FORBIDDEN);
         ck_assert_int_eq(put(cluster, node, token(READER), "app/b"), ERR_FORBIDDEN);
-        ck_assert_int_eq(put(cluster, node, (struct credential){ 0 }, "apple"), OK); /* auth is off */
+        ck_assert_int_eq(put(cluster, node, (struct credential){ 0 }, "apple"),
+                         OK); /* auth is off */
         ck_assert_int_eq(list(cluster, node, token(READER), "app/"), OK);
         ck_assert_int_eq(list(cluster, node, token(READER), "app"), ERR_FORBIDDEN);
         ck_assert_int_eq(list(cluster, node, token(READER), ""), ERR_FORBIDDEN);
@@ -212,8 +232,14 @@ TEST(unauthenticated_clients_are_refused)
     wrong.digest[31] ^= 1;
     stolen.id = ADMIN;
     snprintf(misnamed.name, sizeof misnamed.name, "reads");
-    const struct credential all[] = { no_credential, wrong, stolen, misnamed, token(99), certificate("nobody"),
-                               certificate("writes"), { .kind = CREDENTIAL_TOKEN, .id = PERSON } };
+    const struct credential all[] = { no_credential,
+                                      wrong,
+                                      stolen,
+                                      misnamed,
+                                      token(99),
+                                      certificate("nobody"),
+                                      certificate("writes"),
+                                      { .kind = CREDENTIAL_TOKEN, .id = PERSON } };
     for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) {
         uint32_t node = (uint32_t)i % 3;
         ck_assert_int_eq(get(cluster, node, all[i], "app/a"), ERR_UNAUTHENTICATED);
@@ -273,9 +299,11 @@ TEST(admin_operations_need_their_permission)
     ck_assert_int_eq(transfer(cluster, no_credential), ERR_UNAUTHENTICATED);
     ck_assert_int_eq(transfer(cluster, token(ADMIN)), OK);
     ck_assert_int_eq(transfer(cluster, root), OK);
-    ck_assert_int_eq(set_role(cluster, token(ADMIN), "reader", on_prefix(ACCESS_WRITE, "")), ERR_FORBIDDEN);
-    ck_assert_int_eq(submit_command(cluster, 0, token(ADMIN), command_encode_delete_token(slice_text("reads"))),
+    ck_assert_int_eq(set_role(cluster, token(ADMIN), "reader", on_prefix(ACCESS_WRITE, "")),
                      ERR_FORBIDDEN);
+    ck_assert_int_eq(
+        submit_command(cluster, 0, token(ADMIN), command_encode_delete_token(slice_text("reads"))),
+        ERR_FORBIDDEN);
     ck_assert_int_eq(put(cluster, 0, token(READER), "other"), ERR_FORBIDDEN);
     cluster_free(cluster);
 }
@@ -286,14 +314,17 @@ TEST(a_revoked_token_is_gone_everywhere)
     struct cluster *cluster = guarded(5);
     for (uint32_t node = 0; node < 3; node++)
         ck_assert_int_eq(put(cluster, node, token(WRITER), "app/a"), OK);
-    ck_assert_int_eq(submit_command(cluster, 0, root, command_encode_delete_token(slice_text("writes"))), OK);
+    ck_assert_int_eq(
+        submit_command(cluster, 0, root, command_encode_delete_token(slice_text("writes"))), OK);
     for (uint32_t node = 0; node < 3; node++) {
         ck_assert_int_eq(put(cluster, node, token(WRITER), "app/a"), ERR_UNAUTHENTICATED);
         ck_assert_int_eq(get(cluster, node, token(WRITER), "app/a"), ERR_UNAUTHENTICATED);
     }
-    ck_assert_int_eq(submit_command(cluster, 0, root, command_encode_delete_token(slice_text("writes"))),
-                     ERR_NO_TOKEN);
-    ck_assert_int_eq(submit_command(cluster, 1, root, command_encode_delete_role(slice_text("reader"))), OK);
+    ck_assert_int_eq(
+        submit_command(cluster, 0, root, command_encode_delete_token(slice_text("writes"))),
+        ERR_NO_TOKEN);
+    ck_assert_int_eq(
+        submit_command(cluster, 1, root, command_encode_delete_role(slice_text("reader"))), OK);
     for (uint32_t node = 0; node < 3; node++)
         ck_assert_int_eq(get(cluster, node, token(READER), "app/a"), ERR_FORBIDDEN);
     cluster_free(cluster);
@@ -361,7 +392,8 @@ TEST(unauthenticated_requests_are_refused_before_they_wait)
     for (uint32_t i = 0; i < 9; i++) {
         enum err refused = i < 3 ? ERR_FORBIDDEN : ERR_UNAUTHENTICATED;
         uint64_t begun_ms = cluster_now(cluster);
-        struct watch_cursor watch = { .lower = slice_text("other"), .upper = slice_text("other0"),
+        struct watch_cursor watch = { .lower = slice_text("other"),
+                                      .upper = slice_text("other0"),
                                       .next.revision = 1000 };
         struct request request = new_request(cluster, i % 3, anonymous[i / 3], OP_WATCH);
         request.op.watch.cursor = &watch;
@@ -406,7 +438,8 @@ TEST(unauthenticated_requests_do_not_use_the_capacity_of_valid_clients)
     cluster_isolate(cluster, 0, false);
     ck_assert(cluster_run_until(cluster, is_done, &valid, 20000));
     ck_assert_int_eq(valid.op.err, OK);
-    ck_assert_int_eq(get(cluster, 0, token(99), "app/a"), ERR_UNAUTHENTICATED); /* a slot is free again */
+    ck_assert_int_eq(get(cluster, 0, token(99), "app/a"),
+                     ERR_UNAUTHENTICATED); /* a slot is free again */
     free(anonymous);
     cluster_free(cluster);
 }

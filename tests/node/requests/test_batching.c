@@ -11,14 +11,19 @@ enum { CLIENTS = 8, DISK_MS = 8 };
 
 static struct cluster *cluster_with_slow_disks(void)
 {
-    struct cluster *cluster = cluster_new(&(struct cluster_options){
-        .n = 3, .seed = 5, .delay_min_ms = 1, .delay_max_ms = 1, .disk_min_ms = DISK_MS, .disk_max_ms = DISK_MS });
+    struct cluster *cluster = cluster_new(&(struct cluster_options){ .n = 3,
+                                                                     .seed = 5,
+                                                                     .delay_min_ms = 1,
+                                                                     .delay_max_ms = 1,
+                                                                     .disk_min_ms = DISK_MS,
+                                                                     .disk_max_ms = DISK_MS });
     ck_assert_int_ge(cluster_await_leader(cluster), 0);
     cluster_run(cluster, 300);
     return cluster;
 }
 
-/* The mean latency of clients that start at different times, and write again once they are answered. */
+/* The mean latency of clients that start at different times, and write again once they are
+ * answered. */
 static double latency_ms(struct cluster *cluster, uint32_t clients)
 {
     enum { RUN_MS = 3000 };
@@ -78,7 +83,8 @@ static double independent_latency_us(unsigned gap_us, bool may_wait)
             ready++;
             batching_arrived(&batching, logging);
         }
-        if (logging == 0 && ready > 0 && (!may_wait || !batching_wait(&batching, COMMIT_US, now_us))) {
+        if (logging == 0 && ready > 0 &&
+            (!may_wait || !batching_wait(&batching, COMMIT_US, now_us))) {
             batching_proposed(&batching, ready, COMMIT_US, now_us);
             logging = ready;
             ready = 0;
@@ -92,11 +98,14 @@ static double independent_latency_us(unsigned gap_us, bool may_wait)
 TEST(independent_clients_are_hardly_delayed)
 {
     for (unsigned gap_us = 20; gap_us < 20000; gap_us *= 2)
-        ck_assert_double_lt(independent_latency_us(gap_us, true), 1.02 * independent_latency_us(gap_us, false));
+        ck_assert_double_lt(independent_latency_us(gap_us, true),
+                            1.02 * independent_latency_us(gap_us, false));
 }
 
-/* Batches of two clients, the second of which is `late_us` behind.  Returns how often the leader waits. */
-static unsigned waits(struct batching *batching, unsigned batches, uint64_t gap_us, uint64_t late_us)
+/* Batches of two clients, the second of which is `late_us` behind.  Returns how often the leader
+ * waits. */
+static unsigned waits(struct batching *batching, unsigned batches, uint64_t gap_us,
+                      uint64_t late_us)
 {
     unsigned n = 0;
     while (batches-- > 0) {

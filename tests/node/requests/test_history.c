@@ -223,7 +223,8 @@ TEST(a_read_that_makes_progress_holds_back_the_sweep_for_five_minutes)
 TEST(a_sweep_that_is_demanded_waits_until_a_read_pauses)
 {
     uint32_t reader = compact_under_a_read();
-    struct op op = { .type = OP_BARRIER, .read.min_swept = statemachine_compacted(state_of(reader)) };
+    struct op op = { .type = OP_BARRIER,
+                     .read.min_swept = statemachine_compacted(state_of(reader)) };
     submit(reader, &op);
     for (int i = 0; i < 20; i++) {
         cluster_run(cluster, 500);
@@ -325,7 +326,8 @@ static void begin_delete(struct op *op, bool fails)
 TEST(linearizable_reads_continue_during_a_long_delete)
 {
     const struct kv_op set = { KV_SET, .key = slice_text("later") };
-    struct op delete, later = { .type = OP_WRITE, .write.command = command_encode_program(&set, 1) };
+    struct op delete,
+        later = { .type = OP_WRITE, .write.command = command_encode_program(&set, 1) };
     start_with_many_keys();
     uint64_t before = statemachine_revision(state_of(leader));
     begin_delete(&delete, false);
@@ -345,7 +347,8 @@ TEST(linearizable_reads_continue_during_a_long_delete)
 
 TEST(no_read_sees_a_long_delete_that_fails_in_the_end)
 {
-    const struct read_point stale = { .consistency = CONSISTENCY_STALE, .max_stale_ms = UINT64_MAX };
+    const struct read_point stale = { .consistency = CONSISTENCY_STALE,
+                                      .max_stale_ms = UINT64_MAX };
     struct op delete;
     start_with_many_keys();
     begin_delete(&delete, true);
@@ -465,7 +468,8 @@ TEST(an_urgent_sweep_leaves_space_in_the_write_buffer_for_writes)
     uint32_t flushing = 0;
     for (submit(leader, &op); op.user != NULL; cluster_step(cluster, cluster_now(cluster) + 1)) {
         ck_assert_uint_gt(flush_limit_work(cluster_node(cluster, leader), 1), 0);
-        flushing += statemachine_sealed(state_of(leader)) && statemachine_is_sweeping(state_of(leader));
+        flushing +=
+            statemachine_sealed(state_of(leader)) && statemachine_is_sweeping(state_of(leader));
     }
     ck_assert_int_eq(finish(&op), OK);
     ck_assert_uint_gt(flushing, 0);
@@ -475,13 +479,15 @@ TEST(an_urgent_sweep_leaves_space_in_the_write_buffer_for_writes)
 TEST(a_flush_of_a_cold_state_frees_no_more_than_the_write_buffer_holds)
 {
     static const char value[CACHE / 16];
-    const struct kv_op set = { KV_SET, .key = slice_text("k"), .value = slice_of(value, sizeof value) };
+    const struct kv_op set = { KV_SET, .key = slice_text("k"),
+                               .value = slice_of(value, sizeof value) };
     start((struct cluster_options){ .cache_bytes = CACHE });
     for (int i = 0; i < 100; i++)
         must_apply(command_encode_program(&set, 1));
     cluster_run(cluster, 2000);
     cluster_state(cluster, leader)->exceeds_memory = true;
-    struct op op = { .type = OP_BARRIER, .read.min_swept = statemachine_revision(state_of(leader)) };
+    struct op op = { .type = OP_BARRIER,
+                     .read.min_swept = statemachine_revision(state_of(leader)) };
     must_apply(command_encode_compact(op.read.min_swept));
     struct buffer_usage open, sealed;
     uint64_t most = 0;

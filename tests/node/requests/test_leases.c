@@ -31,16 +31,24 @@ TEST_SETTINGS(.timeout_s = 60);
 /* The new term accepts keepalives again, so the old decision must not reach its log. */
 LOOP_TEST(an_unproposed_lease_expiry_is_dropped_when_the_term_changes, 1, 6)
 {
-    struct cluster *cluster = cluster_new(&(struct cluster_options){
-        .n = 2, .seed = (uint64_t)_i, .delay_min_ms = 1, .delay_max_ms = 2, .disk_min_ms = 1,
-        .disk_max_ms = 2 });
+    struct cluster *cluster = cluster_new(&(struct cluster_options){ .n = 2,
+                                                                     .seed = (uint64_t)_i,
+                                                                     .delay_min_ms = 1,
+                                                                     .delay_max_ms = 2,
+                                                                     .disk_min_ms = 1,
+                                                                     .disk_max_ms = 2 });
     cluster_run(cluster, 2000);
     uint32_t leader = (uint32_t)cluster_await_leader(cluster);
     struct node *node = cluster_node(cluster, leader);
     const struct lease_info lease = { .id = LEASE, .ttl_ms = TTL_MS };
-    struct op grant = { .type = OP_WRITE, .deadline_ms = cluster_now(cluster) + TTL_MS,
-                        .write.command = command_encode_lease(&lease), .done = granted };
-    struct op keepalive = { .type = OP_KEEPALIVE, .deadline_ms = grant.deadline_ms, .keepalive.lease = LEASE, .done = granted };
+    struct op grant = { .type = OP_WRITE,
+                        .deadline_ms = cluster_now(cluster) + TTL_MS,
+                        .write.command = command_encode_lease(&lease),
+                        .done = granted };
+    struct op keepalive = { .type = OP_KEEPALIVE,
+                            .deadline_ms = grant.deadline_ms,
+                            .keepalive.lease = LEASE,
+                            .done = granted };
     node_submit(node, &grant);
     cluster_run(cluster, 100);
     node_submit(node, &keepalive); /* so the next term gives the lease its full time */
@@ -72,8 +80,10 @@ TEST(a_repeated_expiry_spares_a_new_lease_with_the_same_id)
     struct statemachine *sm = node_statemachine(node);
     struct lease_info lease = { .id = LEASE, .ttl_ms = TTL_MS };
     for (int i = 0; i < 4; i++) {
-        struct op op = { .type = OP_WRITE, .deadline_ms = cluster_now(cluster) + TTL_MS,
-                         .write.command = (i % 2 ? command_encode_expiry : command_encode_lease)(&lease),
+        struct op op = { .type = OP_WRITE,
+                         .deadline_ms = cluster_now(cluster) + TTL_MS,
+                         .write.command =
+                             (i % 2 ? command_encode_expiry : command_encode_lease)(&lease),
                          .done = i < 3 ? granted : refused };
         node_submit(node, &op);
         cluster_run(cluster, 100);
@@ -122,7 +132,8 @@ LOOP_TEST(a_lease_ends_neither_early_nor_late_if_no_leader_lasts_its_time_to_liv
     uint64_t tenure_ms = TTL_MS / (uint64_t)_i, led_ms = 0;
     struct cluster *cluster = cluster_new(&(struct cluster_options){
         .n = 3, .seed = (uint64_t)_i, .delay_min_ms = 1, .delay_max_ms = 2 });
-    struct op grant = { .type = OP_WRITE, .write.command = command_encode_lease(
+    struct op grant = { .type = OP_WRITE,
+                        .write.command = command_encode_lease(
                             &(struct lease_info){ .id = LEASE, .ttl_ms = TTL_MS }) };
     struct op keepalive = { .type = OP_KEEPALIVE, .keepalive.lease = LEASE };
     cluster_run(cluster, 2000);
@@ -165,7 +176,8 @@ static void commit(struct cluster *cluster, struct blob *command)
 
 static struct blob *put_with_ttl(uint64_t ttl_ms)
 {
-    return command_encode_program(&(struct kv_op){ KV_SET, .key = slice_text("k"), .lease = LEASE, .ttl_ms = ttl_ms }, 1);
+    return command_encode_program(
+        &(struct kv_op){ KV_SET, .key = slice_text("k"), .lease = LEASE, .ttl_ms = ttl_ms }, 1);
 }
 
 static bool has_ended(struct cluster *cluster, void *arg)
@@ -174,16 +186,19 @@ static bool has_ended(struct cluster *cluster, void *arg)
     return statemachine_lease(node_statemachine(leading(cluster)), LEASE) == NULL;
 }
 
-/* All nodes restart each time.  The grant comes at any point between two entries of the lease clock. */
+/* All nodes restart each time.  The grant comes at any point between two entries of the lease
+ * clock. */
 LOOP_TEST(a_lease_that_is_never_renewed_ends_within_a_fifth_however_often_leaders_change, 0, 6)
 {
     static const uint64_t tenures_ms[] = { 150, 700, 2900, 11000, 25000, 29900 };
     struct cluster *cluster = start_three(_i);
-    commit(cluster, command_encode_lease(&(struct lease_info){ .id = LEASE + 1, .ttl_ms = 100 * LONG_TTL_MS }));
+    commit(cluster, command_encode_lease(
+                        &(struct lease_info){ .id = LEASE + 1, .ttl_ms = 100 * LONG_TTL_MS }));
     cluster_run(cluster, 7000 * (uint64_t)_i);
     uint64_t sent_ms = cluster_now(cluster), leaderless_ms = 0;
     commit(cluster, _i % 2 ? put_with_ttl(LONG_TTL_MS)
-                           : command_encode_lease(&(struct lease_info){ .id = LEASE, .ttl_ms = LONG_TTL_MS }));
+                           : command_encode_lease(
+                                 &(struct lease_info){ .id = LEASE, .ttl_ms = LONG_TTL_MS }));
     while (!cluster_run_until(cluster, has_ended, NULL, tenures_ms[_i])) {
         uint64_t crashed_ms = cluster_now(cluster);
         ck_assert_uint_le(crashed_ms - sent_ms - leaderless_ms, LONG_TTL_MS * 6 / 5);
@@ -194,8 +209,9 @@ LOOP_TEST(a_lease_that_is_never_renewed_ends_within_a_fifth_however_often_leader
         has_lease(cluster, (uint32_t)cluster_await_leader(cluster));
         leaderless_ms += cluster_now(cluster) - crashed_ms;
     }
-    printf("with elections every %u ms, a ttl of 30 s lived %u ms, %u of them without a leader\n", (unsigned)tenures_ms[_i],
-           (unsigned)(cluster_now(cluster) - sent_ms), (unsigned)leaderless_ms);
+    printf("with elections every %u ms, a ttl of 30 s lived %u ms, %u of them without a leader\n",
+           (unsigned)tenures_ms[_i], (unsigned)(cluster_now(cluster) - sent_ms),
+           (unsigned)leaderless_ms);
     ck_assert_uint_ge(cluster_now(cluster) - sent_ms, LONG_TTL_MS);
     ck_assert_uint_le(cluster_now(cluster) - sent_ms - leaderless_ms, LONG_TTL_MS * 6 / 5);
     cluster_free(cluster);
@@ -219,7 +235,8 @@ TEST(a_leader_that_got_its_state_by_snapshot_continues_the_time)
     client_transfer(cluster, leader, &transfer, cluster_id(cluster, next), 2000);
     client_wait(&transfer);
     ck_assert_int_eq(cluster_await_leader(cluster), (int)next);
-    ck_assert(cluster_run_until(cluster, has_ended, NULL, sent_ms + LONG_TTL_MS * 6 / 5 - cluster_now(cluster)));
+    ck_assert(cluster_run_until(cluster, has_ended, NULL,
+                                sent_ms + LONG_TTL_MS * 6 / 5 - cluster_now(cluster)));
     ck_assert_uint_ge(cluster_now(cluster) - sent_ms, LONG_TTL_MS);
     cluster_free(cluster);
 }
@@ -238,20 +255,24 @@ TEST(the_lease_clock_costs_few_entries_and_none_without_silent_leases)
     static char keys[KEYS][16];
     struct cluster *cluster = start_three(1);
     struct op keepalive = { .type = OP_KEEPALIVE, .keepalive.lease = LEASE };
-    commit(cluster, command_encode_lease(&(struct lease_info){ .id = LEASE, .ttl_ms = 10 * LONG_TTL_MS }));
+    commit(cluster,
+           command_encode_lease(&(struct lease_info){ .id = LEASE, .ttl_ms = 10 * LONG_TTL_MS }));
     run_op(cluster, 0, &keepalive);
     ck_assert_uint_eq(entries_during(cluster, LONG_TTL_MS), 0);
     for (uint64_t i = 0; i < BATCHES * KEYS; i++) {
         snprintf(keys[i % KEYS], sizeof keys[0], "k%u", (unsigned)i);
-        puts[i % KEYS] = (struct kv_op){ KV_SET, .key = slice_text(keys[i % KEYS]), .lease = 100 + i, .ttl_ms = LONG_TTL_MS };
+        puts[i % KEYS] = (struct kv_op){ KV_SET, .key = slice_text(keys[i % KEYS]),
+                                         .lease = 100 + i, .ttl_ms = LONG_TTL_MS };
         if ((i + 1) % KEYS == 0)
             commit(cluster, command_encode_program(puts, KEYS));
     }
     ck_assert_uint_le(entries_during(cluster, LONG_TTL_MS - 1000), 25);
     for (const struct lease *lease = statemachine_lease(node_statemachine(leading(cluster)), LEASE);
-         (lease = statemachine_next_lease(node_statemachine(leading(cluster)), lease->info.id)) != NULL;)
+         (lease = statemachine_next_lease(node_statemachine(leading(cluster)), lease->info.id)) !=
+         NULL;)
         ck_assert(lease->renewal == LEASE_TIMED && lease->silent_since_ms < LONG_TTL_MS / 10);
-    commit(cluster, command_encode_program(&(struct kv_op){ KV_DELETE, SCOPE_PREFIX, .key = slice_text("k") }, 1));
+    commit(cluster, command_encode_program(
+                        &(struct kv_op){ KV_DELETE, SCOPE_PREFIX, .key = slice_text("k") }, 1));
     commit(cluster, command_encode_end_lease(LEASE));
     cluster_run(cluster, 5000);
     ck_assert_uint_eq(entries_during(cluster, LONG_TTL_MS), 0);
@@ -262,8 +283,8 @@ TEST(the_lease_clock_costs_few_entries_and_none_without_silent_leases)
 /* Once at each node, so that results come both from the local state and from the leader. */
 LOOP_TEST(results_stay_valid_after_later_requests_and_node_shutdown, 0, 3)
 {
-    struct cluster *cluster = cluster_new(&(struct cluster_options){
-        .n = 3, .seed = 1, .delay_min_ms = 1, .delay_max_ms = 2 });
+    struct cluster *cluster = cluster_new(
+        &(struct cluster_options){ .n = 3, .seed = 1, .delay_min_ms = 1, .delay_max_ms = 2 });
     cluster_run(cluster, 2000);
     const struct kv_op steps[] = {
         { .type = KV_SET, .key = slice_text("k"), .value = slice_text("first"), .lease = LEASE },
@@ -271,7 +292,8 @@ LOOP_TEST(results_stay_valid_after_later_requests_and_node_shutdown, 0, 3)
     };
     struct op ops[] = {
         { .type = OP_WRITE,
-          .write.command = command_encode_lease(&(struct lease_info){ .id = LEASE, .ttl_ms = TTL_MS }) },
+          .write.command =
+              command_encode_lease(&(struct lease_info){ .id = LEASE, .ttl_ms = TTL_MS }) },
         { .type = OP_WRITE, .write.command = command_encode_program(steps, 2) },
         { .type = OP_KEEPALIVE, .keepalive = { .lease = LEASE, .query_only = true } },
         { .type = OP_GET, .get.key = slice_text("k") },
@@ -296,7 +318,8 @@ LOOP_TEST(results_stay_valid_after_later_requests_and_node_shutdown, 0, 3)
     ck_assert(ops[2].keepalive.remaining_ms > 0 && ops[2].keepalive.remaining_ms <= TTL_MS);
     ck_assert(slice_equal(ops[3].get.item.value, slice_text("first")));
     size_t at = 0;
-    ck_assert(kv_page_next(&ops[4].lease.keys.items, &at, &item) && slice_equal(item.key, slice_text("k")));
+    ck_assert(kv_page_next(&ops[4].lease.keys.items, &at, &item) &&
+              slice_equal(item.key, slice_text("k")));
     ck_assert(!kv_page_next(&ops[4].lease.keys.items, &at, &item));
     ck_assert_uint_eq(ops[5].info.view->n, 3);
     for (int i = 0; i < OPS; i++)

@@ -1,4 +1,5 @@
-/* test_range_index.c - the index of ranges finds just those that hold a key, whatever was put in and taken out. */
+/* test_range_index.c - the index of ranges finds just those that hold a key, whatever was put in
+ * and taken out. */
 #include "src/node/requests/range_index.h"
 #include "tests/support/test.h"
 
@@ -9,16 +10,19 @@ enum { RANGES = 300, ROUNDS = 2000 };
 /* Keys "", "a", "aa", "ab", ...: few enough that bounds meet. */
 static struct slice key_of(unsigned n)
 {
-    static const char *const keys[] = { "", "a", "aa", "ab", "ab\xff", "abc", "b", "b\x01", "ba", "c", "ca", "cab", "d", "e" };
+    static const char *const keys[] = { "",      "a",  "aa", "ab", "ab\xff", "abc", "b",
+                                        "b\x01", "ba", "c",  "ca", "cab",    "d",   "e" };
     return slice_text(keys[n % (sizeof keys / sizeof keys[0])]);
 }
 
 static bool holds(const struct range_node *node, struct slice key)
 {
-    return slice_compare(key, node->lower) >= 0 && (node->upper.size == 0 || slice_compare(key, node->upper) < 0);
+    return slice_compare(key, node->lower) >= 0 &&
+           (node->upper.size == 0 || slice_compare(key, node->upper) < 0);
 }
 
-static void check_key(struct ranges *ranges, struct range_node *const *in, size_t n, struct slice key)
+static void check_key(struct ranges *ranges, struct range_node *const *in, size_t n,
+                      struct slice key)
 {
     struct range_node *found[RANGES], *one;
     size_t n_found = 0, expected = 0;

@@ -21,8 +21,9 @@ static uint32_t leader;
 
 static void set_up(void)
 {
-    struct cluster_options options = { .n = 3, .seed = 5, .delay_min_ms = 1, .delay_max_ms = 2,
-                                       .disk_min_ms = 1, .disk_max_ms = 3 };
+    struct cluster_options options = {
+        .n = 3, .seed = 5, .delay_min_ms = 1, .delay_max_ms = 2, .disk_min_ms = 1, .disk_max_ms = 3
+    };
     cluster = cluster_new(&options);
     int found = cluster_await_leader(cluster);
     ck_assert_int_ge(found, 0);
@@ -80,20 +81,24 @@ static void must_take(struct backup_client *backup_client, uint32_t i)
 
 static enum err read_all(struct backup_client *backup_client, uint32_t i)
 {
-    submit(backup_client, i, (struct op){ .type = OP_BACKUP_READ,
-                                  .backup_read = { .id = backup_client->file.id, .size = (size_t)backup_client->file.info.size } });
+    submit(backup_client, i,
+           (struct op){ .type = OP_BACKUP_READ,
+                        .backup_read = { .id = backup_client->file.id,
+                                         .size = (size_t)backup_client->file.info.size } });
     ck_assert(cluster_run_until(cluster, is_done, backup_client, 10000));
     return backup_client->op.err;
 }
 
 static void drop(struct backup_client *backup_client, uint32_t i)
 {
-    submit(backup_client, i, (struct op){ .type = OP_BACKUP_CLOSE, .backup_close.id = backup_client->file.id });
+    submit(backup_client, i,
+           (struct op){ .type = OP_BACKUP_CLOSE, .backup_close.id = backup_client->file.id });
     ck_assert(backup_client->done);
     cluster_run(cluster, 50);
 }
 
-TEST_SETTINGS(.set_up = set_up, .tear_down = tear_down, .before_all = test_log_errors_only, .timeout_s = 60);
+TEST_SETTINGS(.set_up = set_up, .tear_down = tear_down, .before_all = test_log_errors_only,
+              .timeout_s = 60);
 
 /* It is asked for before the state was written out: still all that is applied is in it. */
 TEST(a_backup_contains_every_applied_write)
@@ -110,7 +115,8 @@ TEST(a_backup_contains_every_applied_write)
         ck_assert_uint_eq(one.file.info.keys, (uint64_t)i + 1);
         ck_assert_int_eq(read_all(&one, leader), OK);
         ck_assert_uint_eq(one.op.backup_read.bytes->size, one.file.info.size);
-        ck_assert_uint_eq(checksum(0, blob_slice(one.op.backup_read.bytes)), one.file.info.checksum);
+        ck_assert_uint_eq(checksum(0, blob_slice(one.op.backup_read.bytes)),
+                          one.file.info.checksum);
         drop(&one, leader);
     }
     struct node_stats stats;
@@ -207,7 +213,8 @@ TEST(freeing_a_node_completes_its_pending_backups)
 {
     must_write("k");
     must_take(&one, leader);
-    submit(&one, leader, (struct op){ .type = OP_BACKUP_READ, .backup_read = { .id = one.file.id, .size = 1 } });
+    submit(&one, leader,
+           (struct op){ .type = OP_BACKUP_READ, .backup_read = { .id = one.file.id, .size = 1 } });
     uint32_t other = (leader + 1) % 3;
     cluster_hold_disk(cluster, other, true);
     ask(&other_one, other);

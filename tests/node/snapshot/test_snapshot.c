@@ -14,8 +14,13 @@ enum { KEEP = 20 };
 
 static struct cluster *new_cluster(uint32_t n, uint64_t seed, uint64_t keep)
 {
-    struct cluster_options options = { .n = n, .seed = seed, .delay_min_ms = 1, .delay_max_ms = 2,
-                                       .disk_min_ms = 1, .disk_max_ms = 3, .log_keep = keep,
+    struct cluster_options options = { .n = n,
+                                       .seed = seed,
+                                       .delay_min_ms = 1,
+                                       .delay_max_ms = 2,
+                                       .disk_min_ms = 1,
+                                       .disk_max_ms = 3,
+                                       .log_keep = keep,
                                        .snapshot_chunk = 512 };
     return cluster_new(&options);
 }
@@ -139,9 +144,14 @@ TEST(a_follower_within_the_retained_log_needs_no_snapshot)
 
 TEST(a_full_log_is_compacted_automatically)
 {
-    struct cluster_options options = { .n = 3, .seed = 7, .delay_min_ms = 1, .delay_max_ms = 2,
-                                       .disk_min_ms = 1, .disk_max_ms = 3,
-                                       .log_keep = 1000 * 1000, .log_map_bytes = 4 * 1024 * 1024 };
+    struct cluster_options options = { .n = 3,
+                                       .seed = 7,
+                                       .delay_min_ms = 1,
+                                       .delay_max_ms = 2,
+                                       .disk_min_ms = 1,
+                                       .disk_max_ms = 3,
+                                       .log_keep = 1000 * 1000,
+                                       .log_map_bytes = 4 * 1024 * 1024 };
     struct cluster *cluster = cluster_new(&options);
     uint32_t leader = must_lead(cluster), refused = 0;
     static char value[40000];
@@ -166,7 +176,8 @@ TEST(a_full_log_is_compacted_automatically)
 /* ---- a follower that lags too far */
 
 /* Node `lagging` is down while `n` writes pass, and the others' logs no longer hold the oldest. */
-static uint32_t leave_behind(struct cluster *cluster, uint32_t *lagging, uint32_t before, uint32_t n)
+static uint32_t leave_behind(struct cluster *cluster, uint32_t *lagging, uint32_t before,
+                             uint32_t n)
 {
     uint32_t leader = must_lead(cluster);
     *lagging = (leader + 1) % 3;
@@ -195,7 +206,8 @@ static bool has_caught_up(struct cluster *cluster, void *arg)
 static void must_catch_up(struct cluster *cluster, uint32_t lagging, uint32_t leader)
 {
     struct pair pair = { lagging, leader };
-    ck_assert_msg(cluster_run_until(cluster, has_caught_up, &pair, 20000), "node %u catches up", lagging);
+    ck_assert_msg(cluster_run_until(cluster, has_caught_up, &pair, 20000), "node %u catches up",
+                  lagging);
 }
 
 static bool is_fetching(struct cluster *cluster, void *arg)
@@ -217,7 +229,8 @@ TEST(a_follower_whose_entries_were_compacted_gets_a_snapshot)
     cluster_restart(cluster, lagging);
     must_catch_up(cluster, lagging, leader);
     must_hold(cluster, lagging, 550);
-    struct node_status of_lame = status_of(cluster, lagging), of_leader = status_of(cluster, leader);
+    struct node_status of_lame = status_of(cluster, lagging),
+                       of_leader = status_of(cluster, leader);
     ck_assert_uint_eq(of_lame.revision, of_leader.revision);
     ck_assert_uint_eq(of_lame.keys, of_leader.keys);
     struct node_stats stats = stats_of(cluster, lagging);
@@ -319,10 +332,15 @@ static void must_write_batch(struct cluster *cluster, uint32_t node, uint32_t nu
     snprintf(value, sizeof value, "%u", number);
     for (uint32_t i = 0; i < BATCH; i++) {
         snprintf(keys[i], sizeof keys[i], "b%u/%u", number % GROUPS, i);
-        sets[i] = (struct kv_op){ .type = KV_SET, .key = slice_text(keys[i]), .value = slice_text(value) };
+        sets[i] = (struct kv_op){ .type = KV_SET,
+                                  .key = slice_text(keys[i]),
+                                  .value = slice_text(value) };
     }
-    struct op op = { .type = OP_WRITE, .deadline_ms = cluster_now(cluster) + 15000, .done = note_done,
-                     .user = &done, .write.command = command_encode_program(sets, BATCH) };
+    struct op op = { .type = OP_WRITE,
+                     .deadline_ms = cluster_now(cluster) + 15000,
+                     .done = note_done,
+                     .user = &done,
+                     .write.command = command_encode_program(sets, BATCH) };
     node_submit(cluster_node(cluster, node), &op);
     while (!done)
         cluster_step(cluster, cluster_now(cluster) + 1);
@@ -336,17 +354,22 @@ struct reader {
 };
 
 /* Counts all groups, long ago, if `revision` is 0; else lists group 0 at that revision. */
-static void begin_read(struct cluster *cluster, uint32_t node, struct reader *reader, uint64_t revision)
+static void begin_read(struct cluster *cluster, uint32_t node, struct reader *reader,
+                       uint64_t revision)
 {
     reader->done = false;
-    reader->op = (struct op){ .type = OP_LIST, .read.revision = revision != 0 ? revision : 1 + GROUPS,
-                              .read.consistency = CONSISTENCY_STALE, .read.max_stale_ms = UINT64_MAX,
-                              .deadline_ms = cluster_now(cluster) + 60000, .done = note_done,
+    reader->op = (struct op){ .type = OP_LIST,
+                              .read.revision = revision != 0 ? revision : 1 + GROUPS,
+                              .read.consistency = CONSISTENCY_STALE,
+                              .read.max_stale_ms = UINT64_MAX,
+                              .deadline_ms = cluster_now(cluster) + 60000,
+                              .done = note_done,
                               .user = &reader->done };
     if (revision != 0)
         reader->op.list.query = (struct list_query){ .prefix = slice_text("b0/"), .limit = BATCH };
     else
-        reader->op.list.query = (struct list_query){ .prefix = slice_text("b"), .count_only = true };
+        reader->op.list.query =
+            (struct list_query){ .prefix = slice_text("b"), .count_only = true };
     node_submit(cluster_node(cluster, node), &reader->op);
 }
 
@@ -370,8 +393,13 @@ static void check_read(struct reader *reader)
 
 TEST(counts_and_historical_reads_survive_a_snapshot_install)
 {
-    struct cluster_options options = { .n = 3, .seed = 5, .delay_min_ms = 1, .delay_max_ms = 2,
-                                       .disk_min_ms = 1, .disk_max_ms = 3, .log_keep = KEEP,
+    struct cluster_options options = { .n = 3,
+                                       .seed = 5,
+                                       .delay_min_ms = 1,
+                                       .delay_max_ms = 2,
+                                       .disk_min_ms = 1,
+                                       .disk_max_ms = 3,
+                                       .log_keep = KEEP,
                                        .history_bytes = 64 * 1024 * 1024 };
     struct cluster *cluster = cluster_new(&options);
     static struct reader readers[READERS];
@@ -433,9 +461,14 @@ TEST(an_interrupted_snapshot_transfer_resumes) /* B55 */
 {
     uint32_t resumed = 0;
     for (uint64_t seed = 1; seed <= 10; seed++) {
-        struct cluster_options options = { .n = 3, .seed = seed, .delay_min_ms = 1,
-                                           .delay_max_ms = 2, .disk_min_ms = 1, .disk_max_ms = 3,
-                                           .log_keep = KEEP, .snapshot_chunk = 2048 };
+        struct cluster_options options = { .n = 3,
+                                           .seed = seed,
+                                           .delay_min_ms = 1,
+                                           .delay_max_ms = 2,
+                                           .disk_min_ms = 1,
+                                           .disk_max_ms = 3,
+                                           .log_keep = KEEP,
+                                           .snapshot_chunk = 2048 };
         struct cluster *cluster = cluster_new(&options);
         uint32_t leader = must_lead(cluster), lagging = (leader + 1) % 3;
         cluster_crash(cluster, lagging, 0);
@@ -521,7 +554,8 @@ TEST(a_sender_without_space_for_a_copy_streams_the_snapshot)
 {
     for (uint64_t seed = 1; seed <= 6; seed++) {
         struct cluster *cluster = new_cluster(3, seed, KEEP);
-        uint32_t lagging, leader = leave_behind(cluster, &lagging, 50, 500), other = 3 - lagging - leader;
+        uint32_t lagging, leader = leave_behind(cluster, &lagging, 50, 500),
+                          other = 3 - lagging - leader;
         memory_disk_fill(cluster_disk(cluster, leader), true);
         memory_disk_fill(cluster_disk(cluster, other), true);
         cluster_restart(cluster, lagging);
@@ -535,10 +569,16 @@ TEST(a_sender_without_space_for_a_copy_streams_the_snapshot)
 TEST(repeated_snapshot_transfers_keep_the_state_correct)
 {
     for (uint64_t seed = 1; seed <= 6; seed++) {
-        struct cluster_options options = { .n = 3, .seed = seed, .delay_min_ms = 1,
-                                           .delay_max_ms = 20, .disk_min_ms = 1, .disk_max_ms = 10,
-                                           .loss_percent = 10, .duplicate_percent = 10,
-                                           .log_keep = 1, .snapshot_chunk = 1000 };
+        struct cluster_options options = { .n = 3,
+                                           .seed = seed,
+                                           .delay_min_ms = 1,
+                                           .delay_max_ms = 20,
+                                           .disk_min_ms = 1,
+                                           .disk_max_ms = 10,
+                                           .loss_percent = 10,
+                                           .duplicate_percent = 10,
+                                           .log_keep = 1,
+                                           .snapshot_chunk = 1000 };
         struct cluster *cluster = cluster_new(&options);
         uint32_t written = 0, installed = 0;
         for (uint32_t round = 0; round < 8; round++) {
@@ -635,9 +675,15 @@ TEST(followers_beyond_the_transfer_limit_get_their_snapshot_later)
 
 TEST(snapshot_transfers_obey_the_rate_limit)
 {
-    struct cluster_options options = { .n = 3, .seed = 37, .delay_min_ms = 1, .delay_max_ms = 2,
-                                       .disk_min_ms = 1, .disk_max_ms = 3, .log_keep = KEEP,
-                                       .snapshot_chunk = 512, .snapshot_rate = 4096 };
+    struct cluster_options options = { .n = 3,
+                                       .seed = 37,
+                                       .delay_min_ms = 1,
+                                       .delay_max_ms = 2,
+                                       .disk_min_ms = 1,
+                                       .disk_max_ms = 3,
+                                       .log_keep = KEEP,
+                                       .snapshot_chunk = 512,
+                                       .snapshot_rate = 4096 };
     struct cluster *cluster = cluster_new(&options);
     uint32_t lagging, leader = leave_behind(cluster, &lagging, 0, 300);
     cluster_restart(cluster, lagging);

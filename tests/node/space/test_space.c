@@ -22,8 +22,9 @@ TEST_SETTINGS(.before_all = test_log_errors_only, .timeout_s = 60);
 TEST(a_full_store_keeps_refusing_writes_after_a_flush)
 {
     enum { RESERVE = 4 << 20, FREE = 1 << 20, MAP = RESERVE + FREE, VALUE = 20000, ROUNDS = 100 };
-    struct cluster_options options = { .n = 1, .seed = 5, .disk_min_ms = 1, .disk_max_ms = 2,
-                                       .state_map_bytes = MAP };
+    struct cluster_options options = {
+        .n = 1, .seed = 5, .disk_min_ms = 1, .disk_max_ms = 2, .state_map_bytes = MAP
+    };
     struct cluster *cluster = cluster_new(&options);
     struct client_op op;
     char key[16], value[VALUE + 1];
@@ -48,8 +49,9 @@ TEST(a_full_store_keeps_refusing_writes_after_a_flush)
 TEST(a_leader_that_cannot_log_a_delete_hands_over_although_the_others_are_full)
 {
     enum { MAP = 5 << 20, VALUE = 20000 };
-    struct cluster_options options = { .n = 3, .seed = 5, .disk_min_ms = 1, .disk_max_ms = 2,
-                                       .state_map_bytes = MAP };
+    struct cluster_options options = {
+        .n = 3, .seed = 5, .disk_min_ms = 1, .disk_max_ms = 2, .state_map_bytes = MAP
+    };
     struct cluster *cluster = cluster_new(&options);
     static char value[VALUE + 1];
     memset(value, 'v', VALUE);

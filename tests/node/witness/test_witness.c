@@ -23,9 +23,14 @@ static uint32_t a, b; /* a leads at first */
 
 static void set_up(uint32_t witnesses)
 {
-    cluster = cluster_new(&(struct cluster_options){ .n = 3, .witnesses = witnesses, .seed = 1, .log_keep = 2,
-                                                     .delay_min_ms = 1, .delay_max_ms = 2,
-                                                     .disk_min_ms = 1, .disk_max_ms = 3 });
+    cluster = cluster_new(&(struct cluster_options){ .n = 3,
+                                                     .witnesses = witnesses,
+                                                     .seed = 1,
+                                                     .log_keep = 2,
+                                                     .delay_min_ms = 1,
+                                                     .delay_max_ms = 2,
+                                                     .disk_min_ms = 1,
+                                                     .disk_max_ms = 3 });
     cluster_run(cluster, SETTLE_MS);
     a = (uint32_t)cluster_leader(cluster);
     b = a == 0;
@@ -51,9 +56,12 @@ static enum err change(uint32_t via, struct member_change request)
 /* In place of `old`, unless that is 0. */
 static enum err join(uint32_t via, raft_id old)
 {
-    const struct identity *new = node_identity(cluster_node(cluster, cluster_add_joiner(cluster, a)));
-    struct member_change request = { .type = old != 0 ? MEMBER_REPLACE : MEMBER_ADD, .id = old != 0 ? old : new->id,
-                                     .new_id = old != 0 ? new->id : 0, .witness = new->witness };
+    const struct identity *new =
+        node_identity(cluster_node(cluster, cluster_add_joiner(cluster, a)));
+    struct member_change request = { .type = old != 0 ? MEMBER_REPLACE : MEMBER_ADD,
+                                     .id = old != 0 ? old : new->id,
+                                     .new_id = old != 0 ? new->id : 0,
+                                     .witness = new->witness };
     memcpy(request.raft_addr, new->raft_addr, sizeof request.raft_addr);
     return change(via, request);
 }
@@ -75,7 +83,8 @@ static void must_have_roster(uint32_t i)
 {
     struct member_info names[MEMBERS_MAX];
     ck_assert_uint_eq(statemachine_members(cluster_node(cluster, i)->sm, names), 3);
-    ck_assert_uint_eq(roster_checksum(cluster_node(cluster, i)), roster_checksum(cluster_node(cluster, a)));
+    ck_assert_uint_eq(roster_checksum(cluster_node(cluster, i)),
+                      roster_checksum(cluster_node(cluster, a)));
 }
 
 TEST_SETTINGS(.before_all = test_log_errors_only);
@@ -128,7 +137,8 @@ TEST(a_witness_restarts_after_any_roster_from_its_leader)
             struct blob *roster = hostile_roster(&h);
             uint64_t before = roster_checksum(cluster_node(cluster, W));
             roster_adopt(cluster_node(cluster, W), ids[1], blob_slice(roster));
-            ck_assert_msg(roster_checksum(cluster_node(cluster, W)) == before, "a follower's is ignored");
+            ck_assert_msg(roster_checksum(cluster_node(cluster, W)) == before,
+                          "a follower's is ignored");
             roster_adopt(cluster_node(cluster, b), ids[0], blob_slice(roster));
             roster_adopt(cluster_node(cluster, W), ids[0], blob_slice(roster));
             blob_unref(roster);
@@ -208,9 +218,12 @@ TEST(an_old_copy_of_a_witness_is_refused_even_if_a_heartbeat_comes_first)
     cluster_run(cluster, 100);
     restart(W);
     struct node_status leader = status_of(a);
-    struct raft_msg heartbeat = { RAFT_HEARTBEAT, cluster_id(cluster, a), cluster_id(cluster, W), leader.term,
-                                  .heartbeat = { .commit = leader.commit, .commit_term = leader.term } };
-    cluster_inject_frame(cluster, a, W, frame_encode(&(struct frame){ .type = FRAME_RAFT, .raft.msg = heartbeat }));
+    struct raft_msg heartbeat = {
+        RAFT_HEARTBEAT, cluster_id(cluster, a), cluster_id(cluster, W), leader.term,
+        .heartbeat = { .commit = leader.commit, .commit_term = leader.term }
+    };
+    cluster_inject_frame(
+        cluster, a, W, frame_encode(&(struct frame){ .type = FRAME_RAFT, .raft.msg = heartbeat }));
     cluster_run(cluster, SETTLE_MS);
     ck_assert_ptr_nonnull(cluster_refused(cluster, W));
     cluster_free(cluster);

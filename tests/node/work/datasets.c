@@ -16,7 +16,8 @@ const struct dataset_shape DATASET_SHAPES[] = {
     { "the longest keys", 24, KEY_SIZE_MAX, 1, .rewrites = 1 },
     { "long keys after a short one", 16, KEY_SIZE_MAX, 1, .has_small_first = true },
     { "large values", 4, 10, 256 * KIB, .rewrites = 1, .has_small_first = true },
-    { "small values that became large", 1, 10, 128 * KIB, .rewrites = 30, .had_small_values = true },
+    { "small values that became large", 1, 10, 128 * KIB, .rewrites = 30,
+      .had_small_values = true },
     { "keys with many versions", 16, 10, 1, .rewrites = 100 },
     { "one key in each folder", 1000, 12, 1, .has_folders = true },
     { "keys of one lease", 1000, 10, 1, .leases = ONE_LEASE },
@@ -147,9 +148,9 @@ static void add_restricted_user(struct dataset *data)
                 (struct auth_permission){ GRANT_PREFIX, ACCESS_WRITE, .key = slice_of(key, size) };
         }
         if (i == TOKEN_ROLES_MAX - 1)
-            role.permissions[role.n - 1] = (struct auth_permission){ GRANT_RANGE, ACCESS_WRITE,
-                                                                     .key = slice_text("a"),
-                                                                     .end = slice_text("z") };
+            role.permissions[role.n - 1] =
+                (struct auth_permission){ GRANT_RANGE, ACCESS_WRITE, .key = slice_text("a"),
+                                          .end = slice_text("z") };
         timed_node_write(&data->timed, command_encode_role(&role));
     }
     timed_node_write(&data->timed, command_encode_token(&token));

@@ -7,7 +7,7 @@
 #define DATASET_PREFIX "d/"      /* of all keys of a dataset */
 #define EMPTY_PREFIX "c/"        /* has no keys; the next key in the store is the dataset's first */
 #define RESTRICTED_USER "tenant" /* has the most permissions that an identity can have */
-enum { SHARED_LEASE = 7 };       /* exists in each dataset; some bind their keys to it */
+enum { SHARED_LEASE = 7 }; /* exists in each dataset; some bind their keys to it */
 
 struct dataset_shape {
     const char *name;
@@ -31,7 +31,8 @@ struct dataset {
     uint64_t past; /* a revision at which all keys existed, also the deleted ones */
     uint64_t last_id;
     /* What a plain batch of new keys costs, for each byte of its command.  The second is for keys
-     * next to the dataset: the store verifies the neighbours of an absent key, which may be long. */
+     * next to the dataset: the store verifies the neighbours of an absent key, which may be long.
+     */
     double units_per_byte, adjacent_units_per_byte;
     char *keys; /* the deleted ones, then the live ones */
 };
@@ -46,6 +47,6 @@ void dataset_settle(struct dataset *data);
 struct slice dataset_key(const struct dataset *data, uint32_t i); /* a live key; `i` wraps around */
 struct slice dataset_value(const struct dataset *data);
 uint64_t dataset_new_id(struct dataset *data); /* for a lease, or for a unique name */
-struct slice repeated_letter(size_t size); /* "aaa...", of up to 1 MiB */
+struct slice repeated_letter(size_t size);     /* "aaa...", of up to 1 MiB */
 
 #endif

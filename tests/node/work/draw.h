@@ -15,10 +15,10 @@ struct request {
 struct draw {
     struct dataset *data;
     uint64_t random;
-    uint32_t copy;           /* counts the requests; for those that need distinct keys or ids */
+    uint32_t copy;              /* counts the requests; for those that need distinct keys or ids */
     uint64_t prepared_revision; /* the latest revision when the measurement began */
-    char choices[256];       /* all that was drawn, for messages: " steps=256 descending=1" */
-    struct request *waiting; /* see draw_waiting_request */
+    char choices[256];          /* all that was drawn, for messages: " steps=256 descending=1" */
+    struct request *waiting;    /* see draw_waiting_request */
     uint32_t n_waiting;
 };
 

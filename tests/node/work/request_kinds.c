@@ -92,7 +92,8 @@ static void puts_that_are_rolled_back(struct draw *draw, struct request *request
     uint32_t n = draw_steps(draw, false);
     for (uint32_t i = 0; i < n; i++)
         steps[i] = (struct kv_op){ KV_SET, .key = dataset_key(draw->data, i) };
-    steps[n] = (struct kv_op){ KV_GET, .key = slice_text("missing"), .condition = CONDITION_EXISTS };
+    steps[n] =
+        (struct kv_op){ KV_GET, .key = slice_text("missing"), .condition = CONDITION_EXISTS };
     request->op.type = OP_WRITE;
     request->op.write.command = command_encode_program(steps, n + 1);
 }
@@ -144,21 +145,25 @@ static void request_guards(struct draw *draw, struct request *request, struct kv
 
 static void counts_that_are_decided_early(struct draw *draw, struct request *request)
 {
-    const struct kv_op guard = { .key = ALL_KEYS, .aspect = ASPECT_COUNT, .relation = RELATION_GT,
+    const struct kv_op guard = { .key = ALL_KEYS,
+                                 .aspect = ASPECT_COUNT,
+                                 .relation = RELATION_GT,
                                  .number = DRAW(draw, "operand", 0, 0, 3) };
     request_guards(draw, request, guard, RANGES);
 }
 
 static void comparisons_that_fail_early(struct draw *draw, struct request *request)
 {
-    const struct kv_op guard = { .key = ALL_KEYS, .relation = RELATION_LT,
+    const struct kv_op guard = { .key = ALL_KEYS,
+                                 .relation = RELATION_LT,
                                  .aspect = DRAW(draw, "aspect", ASPECT_VERSION, ASPECT_VALUE) };
     request_guards(draw, request, guard, RANGES);
 }
 
 static void comparisons_of_an_empty_range(struct draw *draw, struct request *request)
 {
-    const struct kv_op guard = { .key = slice_text(EMPTY_PREFIX), .aspect = ASPECT_COUNT,
+    const struct kv_op guard = { .key = slice_text(EMPTY_PREFIX),
+                                 .aspect = ASPECT_COUNT,
                                  .relation = RELATION_EQ };
     request_guards(draw, request, guard, RANGES);
 }
@@ -312,7 +317,8 @@ static void make_watch(struct draw *draw, struct request *request, uint64_t firs
 {
     request->op.type = OP_WATCH;
     request->op.watch.cursor = &request->cursor;
-    request->cursor = (struct watch_cursor){ ALL_KEYS, slice_text("e"), .next = { first_revision, 0 } };
+    request->cursor =
+        (struct watch_cursor){ ALL_KEYS, slice_text("e"), .next = { first_revision, 0 } };
     request->cursor.previous = draw_flag(draw, "previous");
     request->cursor.keys_only = draw_flag(draw, "keys_only");
 }
@@ -348,8 +354,8 @@ static void watch_future(struct draw *draw, uint32_t n, bool has_own_ranges)
         request->cursor = (struct watch_cursor){ ALL_KEYS, slice_text("e"), .next = { next, 0 } };
         if (has_own_ranges)
             request->cursor.lower = dataset_key(draw->data, i);
-        request->op = (struct op){ OP_WATCH, .credential = credential,
-                                   .watch.cursor = &request->cursor };
+        request->op =
+            (struct op){ OP_WATCH, .credential = credential, .watch.cursor = &request->cursor };
     }
 }
 
@@ -449,7 +455,8 @@ static bool has_expired_all(const struct draw *draw)
     struct kv_item item;
     struct blob *value;
     struct slice last = dataset_key(draw->data, draw->data->shape->n_keys - 1);
-    enum err err = statemachine_get(sm, kv_view_at(statemachine_revision(sm)), last, 0, &item, &value);
+    enum err err =
+        statemachine_get(sm, kv_view_at(statemachine_revision(sm)), last, 0, &item, &value);
     blob_unref(value);
     return err == ERR_KEY_NOT_FOUND;
 }
@@ -540,10 +547,12 @@ const struct request_kind REQUEST_KINDS[] = {
     { "comparisons of keys", .build = comparisons_of_keys },
     { "counts that are decided early", .build = counts_that_are_decided_early },
     { "comparisons that fail early", .build = comparisons_that_fail_early },
-    { "comparisons of an empty range", .build = comparisons_of_an_empty_range, .misses_keys = true },
+    { "comparisons of an empty range", .build = comparisons_of_an_empty_range,
+      .misses_keys = true },
     { "comparisons of all keys", .build = comparisons_of_all_keys, .may_fail = ERR_NO_INTEGER },
     { "lists in a program", .build = lists_in_a_program, .may_fail = ERR_TOO_LARGE },
-    { "puts that are rolled back", .build = puts_that_are_rolled_back, .may_fail = ERR_CONDITION_FAILED },
+    { "puts that are rolled back", .build = puts_that_are_rolled_back,
+      .may_fail = ERR_CONDITION_FAILED },
     { "trials", .build = trials, .misses_keys = true, .may_fail = ERR_CONDITION_FAILED },
     { "touches", .build = touches, .may_fail = ERR_BAD_REQUEST },
     { "additions", .build = additions, .may_fail = ERR_NO_INTEGER },
@@ -551,24 +560,27 @@ const struct request_kind REQUEST_KINDS[] = {
     { "claims", .build = claims },
     { "revert", .build = revert, .changes_dataset = true },
     { "puts", .build = puts_of_keys, .changes_dataset = true },
-    { "puts that wake watches", .build = puts_of_keys, .prepare = start_watches, .changes_dataset = true },
+    { "puts that wake watches", .build = puts_of_keys, .prepare = start_watches,
+      .changes_dataset = true },
     { "deletes of keys", .build = deletes_of_keys, .changes_dataset = true },
     { "deletes of ranges", .build = deletes_of_ranges, .changes_dataset = true },
     { "pops", .build = pops, .changes_dataset = true },
     { "revocation", .build = revocation, .changes_dataset = true, .may_fail = ERR_NO_LEASE },
-    { "expiry", .build = barrier, .prepare = put_short_lived_keys, .is_finished = has_expired_all, .changes_dataset = true },
+    { "expiry", .build = barrier, .prepare = put_short_lived_keys, .is_finished = has_expired_all,
+      .changes_dataset = true },
     { "compaction", .build = compaction_and_sweep, .changes_dataset = true, .needs_admin = true },
-    { "watch of a large revision", .build = watch_of_the_last_revision, .prepare = write_large_revision,
-      .ignores_dataset = true },
-    { "puts that miss many watches", .build = puts_of_the_first_key, .prepare = watch_many_other_ranges,
-      .ignores_dataset = true },
+    { "watch of a large revision", .build = watch_of_the_last_revision,
+      .prepare = write_large_revision, .ignores_dataset = true },
+    { "puts that miss many watches", .build = puts_of_the_first_key,
+      .prepare = watch_many_other_ranges, .ignores_dataset = true },
     { "appends", .build = appends, .ignores_dataset = true },
     { "grant of a lease", .build = grant, .ignores_dataset = true },
-    { "change of a role under watches", .build = change_of_a_role, .prepare = start_many_watches, .needs_admin = true,
-      .ignores_dataset = true },
-    { "deletion of a role", .build = deletion_of_a_role, .prepare = add_tokens_with_one_role, .needs_admin = true,
-      .ignores_dataset = true, .may_fail = ERR_NO_ROLE },
+    { "change of a role under watches", .build = change_of_a_role, .prepare = start_many_watches,
+      .needs_admin = true, .ignores_dataset = true },
+    { "deletion of a role", .build = deletion_of_a_role, .prepare = add_tokens_with_one_role,
+      .needs_admin = true, .ignores_dataset = true, .may_fail = ERR_NO_ROLE },
     { "new token", .build = new_token, .needs_admin = true, .ignores_dataset = true },
-    { "list of identities", .build = list_of_identities, .needs_admin = true, .ignores_dataset = true },
+    { "list of identities", .build = list_of_identities, .needs_admin = true,
+      .ignores_dataset = true },
 };
 const size_t N_REQUEST_KINDS = sizeof REQUEST_KINDS / sizeof REQUEST_KINDS[0];

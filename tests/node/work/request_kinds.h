@@ -12,8 +12,8 @@
  *
  *     { "count", .build = count },
  *
- * The test then runs it on every dataset, with and without an identity.  If no dataset is hostile to
- * the new kind, add one to the table in datasets.c. */
+ * The test then runs it on every dataset, with and without an identity.  If no dataset is hostile
+ * to the new kind, add one to the table in datasets.c. */
 #ifndef TESTS_WORK_REQUEST_KINDS_H
 #define TESTS_WORK_REQUEST_KINDS_H
 

@@ -1,5 +1,6 @@
-/* test_expensive_requests.c - the most expensive requests of each kind (docs/internals/WORK.md).  Their work
- * is counted in the store, so that a read which the node forgets to charge still shows. */
+/* test_expensive_requests.c - the most expensive requests of each kind (docs/internals/WORK.md).
+ * Their work is counted in the store, so that a read which the node forgets to charge still shows.
+ */
 #include "src/node/node_private.h"
 #include "src/node/replication/apply_log.h"
 #include "tests/node/one_node.h"
@@ -121,7 +122,8 @@ static void fill(uint32_t n, uint64_t lease)
     if (lease != 0)
         run(command_encode_lease(&(struct lease_info){ .id = lease, .ttl_ms = INT32_MAX }));
     for (uint32_t i = 0; i < n; i++) {
-        ops[i % BATCH_OPS_ORDINARY] = (struct kv_op){ KV_SET, .key = key_of(i), .value = { "0", 1 }, .lease = lease };
+        ops[i % BATCH_OPS_ORDINARY] =
+            (struct kv_op){ KV_SET, .key = key_of(i), .value = { "0", 1 }, .lease = lease };
         if ((i + 1) % BATCH_OPS_ORDINARY == 0)
             ck_assert_int_eq(run(batch_of(ops, BATCH_OPS_ORDINARY)), OK);
     }
@@ -164,13 +166,15 @@ TEST(comparisons_and_lists_of_many_keys_end_at_a_limit)
 TEST(counts_numbers_and_claims_end_at_the_limit)
 {
     struct kv_op count = guard(SCOPE_PREFIX, ASPECT_COUNT);
-    struct kv_op claim = { KV_POP, SCOPE_PREFIX, slice_text("k"), .to = slice_text("c"), .lease = LEASE };
+    struct kv_op claim = { KV_POP, SCOPE_PREFIX, slice_text("k"), .to = slice_text("c"),
+                           .lease = LEASE };
     start();
     fill(KEYS, LEASE);
     EXPECT_WRITE(repeat(op_set("x", ""), count, 1), OK, KEYS / 8); /* decided by the first key */
     count.number = KEYS;
     EXPECT_WRITE(repeat(op_set("x", ""), count, RANGES), ERR_TOO_LARGE, PROGRAM_READ_MAX);
-    EXPECT_WRITE(repeat(op_set("x", ""), guard(SCOPE_PREFIX, ASPECT_NUMBER), RANGES), ERR_TOO_LARGE, PROGRAM_READ_MAX);
+    EXPECT_WRITE(repeat(op_set("x", ""), guard(SCOPE_PREFIX, ASPECT_NUMBER), RANGES), ERR_TOO_LARGE,
+                 PROGRAM_READ_MAX);
     EXPECT_WRITE(program_of(claim), OK, PER_KEY);
     for (uint32_t i = 0; i < 4 * BATCH_OPS_ORDINARY; i++) {
         static char names[4 * BATCH_OPS_ORDINARY][16];
@@ -186,7 +190,8 @@ TEST(counts_numbers_and_claims_end_at_the_limit)
 /* An ordinary entry may count little, so it must not read more than it counts. */
 TEST(a_comparison_reads_no_key_after_the_one_that_decides_it)
 {
-    struct kv_op guards[] = { guard(SCOPE_PREFIX, ASPECT_COUNT), guard(SCOPE_PREFIX, ASPECT_VERSION),
+    struct kv_op guards[] = { guard(SCOPE_PREFIX, ASPECT_COUNT),
+                              guard(SCOPE_PREFIX, ASPECT_VERSION),
                               guard(SCOPE_PREFIX, ASPECT_VALUE) };
     guards[1].relation = guards[2].relation = RELATION_LT;
     start();
@@ -199,7 +204,8 @@ TEST(a_comparison_reads_no_key_after_the_one_that_decides_it)
 TEST(the_longest_programs_cost_in_proportion_to_their_steps)
 {
     const struct kv_op append = { KV_APPEND, SCOPE_PREFIX, .key = slice_text("q") };
-    const struct kv_op add = { KV_ADD, .key = slice_text("n"), .number = 1, .has_max = true, .max = BATCH_OPS_MAX - 1 };
+    const struct kv_op add = { KV_ADD, .key = slice_text("n"), .number = 1, .has_max = true,
+                               .max = BATCH_OPS_MAX - 1 };
     start();
     EXPECT_WRITE(repeat(append, append, BATCH_OPS_MAX - 1), OK, BATCH_OPS_MAX * PER_KEY);
     EXPECT_WRITE(repeat(add, add, BATCH_OPS_MAX - 1), ERR_OUT_OF_RANGE, BATCH_OPS_MAX * PER_KEY);
@@ -254,8 +260,10 @@ TEST(touches_and_kept_leases_cost_in_proportion_to_their_operations)
     start();
     for (int round = 0; round < 3; round++) {
         for (uint32_t i = 0; i < BATCH_OPS_MAX; i++)
-            ops[i] = (struct kv_op){ round == 1 ? KV_TOUCH : KV_SET, .key = key_of(i), .lease = round == 0 ? 100 + i : 0,
-                                     .ttl_ms = round < 2 ? INT32_MAX : 0, .keep_lease = round == 2 };
+            ops[i] =
+                (struct kv_op){ round == 1 ? KV_TOUCH : KV_SET, .key = key_of(i),
+                                .lease = round == 0 ? 100 + i : 0,
+                                .ttl_ms = round < 2 ? INT32_MAX : 0, .keep_lease = round == 2 };
         EXPECT_WRITE(batch_of(ops, BATCH_OPS_MAX), OK, BATCH_OPS_MAX * 4 * SEARCH);
         flush();
     }
@@ -281,7 +289,11 @@ static void permit_each_key(void)
 /* The least processor time in which the longest program on one key is authorized. */
 static clock_t time_to_authorize(uint32_t key)
 {
-    struct command command = { .type = COMMAND_PROGRAM, .as = TOKEN, .generation = GENERATION_ANY, .n = BATCH_OPS_MAX, .ops = ops };
+    struct command command = { .type = COMMAND_PROGRAM,
+                               .as = TOKEN,
+                               .generation = GENERATION_ANY,
+                               .n = BATCH_OPS_MAX,
+                               .ops = ops };
     clock_t least = 0;
     ops[0] = (struct kv_op){ KV_ADD, .key = key_of(key) };
     for (uint32_t i = 1; i < BATCH_OPS_MAX; i++)
@@ -297,12 +309,14 @@ static clock_t time_to_authorize(uint32_t key)
     return least;
 }
 
-/* Permissions are in memory, so the store cannot count this.  A scan for each step makes the factor several hundred. */
+/* Permissions are in memory, so the store cannot count this.  A scan for each step makes the factor
+ * several hundred. */
 TEST(the_longest_program_finds_the_last_permission_as_fast_as_the_first)
 {
     start();
     permit_each_key();
-    clock_t first = time_to_authorize(0), last = time_to_authorize(TOKEN_ROLES_MAX * ROLE_PERMISSIONS_MAX - 1);
+    clock_t first = time_to_authorize(0),
+            last = time_to_authorize(TOKEN_ROLES_MAX * ROLE_PERMISSIONS_MAX - 1);
     printf("authorizing the longest program took %ld and %ld us\n", (long)first, (long)last);
     ck_assert_int_le(last, 20 * first + CLOCKS_PER_SEC / 100);
     one_node_free(one);
@@ -314,7 +328,8 @@ TEST(a_program_authorizes_a_lease_once)
     fill(BATCH_OPS_ORDINARY, LEASE);
     permit_each_key();
     struct blob *puts = batch_of(ops, BATCH_OPS_ORDINARY);
-    EXPECT_WRITE(command_encode_as_user(TOKEN, 0, blob_slice(puts)), OK, BATCH_OPS_ORDINARY * PER_KEY);
+    EXPECT_WRITE(command_encode_as_user(TOKEN, 0, blob_slice(puts)), OK,
+                 BATCH_OPS_ORDINARY * PER_KEY);
     blob_unref(puts);
     one_node_free(one);
 }
@@ -420,7 +435,8 @@ static void expect_level(struct list_query query, uint64_t revision, uint64_t n,
     struct op op = { .type = OP_LIST, .list.query = query, .read.revision = revision };
     op.list.query.delimiter = slice_text("/");
     read_all(&op);
-    printf("a level of %llu entries took %llu units\n", (unsigned long long)n, (unsigned long long)work);
+    printf("a level of %llu entries took %llu units\n", (unsigned long long)n,
+           (unsigned long long)work);
     ck_assert_uint_eq(op.list.page.n, n);
     ck_assert_uint_le(work, work_max);
     op_clear(&op);

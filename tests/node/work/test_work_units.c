@@ -5,8 +5,8 @@
  * hold:
  *
  * - A unit takes not much longer than in the reference loop.
- * - No iteration takes much longer than the units that it has spent.  A task cannot spend more units
- *   than its share, so this fails if the task overruns its share.
+ * - No iteration takes much longer than the units that it has spent.  A task cannot spend more
+ * units than its share, so this fails if the task overruns its share.
  * - The put waits for no more units than behind plain batches of the same size.
  *
  * Other programs can only make a measurement slower, by evicting caches.  So a draw that exceeds a
@@ -30,7 +30,7 @@
 #include <sys/param.h>
 
 enum {
-    SLOWNESS_MAX = 8, /* of a unit, compared with the reference loop.  Most kinds have 0.3 to 2 */
+    SLOWNESS_MAX = 8,  /* of a unit, compared with the reference loop.  Most kinds have 0.3 to 2 */
     PUT_DELAY_MAX = 3, /* most kinds have less than 1; a batch that is rolled back has almost 2 */
     ATTEMPTS = 8,
 
@@ -41,8 +41,8 @@ enum {
 
     /* A node does some work outside its budget.  This much of it is accepted. */
     UNITS_PER_ITERATION = 128,
-    UNITS_PER_REQUEST = 128,     /* to admit a write or to read a small value */
-    REQUEST_BYTES_PER_UNIT = 8, /* of that write, or of the key and the value */
+    UNITS_PER_REQUEST = 128,             /* to admit a write or to read a small value */
+    REQUEST_BYTES_PER_UNIT = 8,          /* of that write, or of the key and the value */
     UNITS_OF_LAST_STEP = WORK_SLICE / 4, /* by which a task may overrun its share */
 
     /* What an ordinary entry may cost, beyond a plain batch of its size. */
@@ -53,7 +53,7 @@ enum {
 struct measurement {
     double unit_slowness;      /* the time of all iterations, divided by the time of their units */
     double iteration_slowness; /* the same for the worst iteration */
-    double put_delay;          /* the units that the put waited, divided by those of plain batches */
+    double put_delay; /* the units that the put waited, divided by those of plain batches */
 };
 
 /* The sums over all bursts of one attempt. */
@@ -103,7 +103,8 @@ static void build_burst(const struct request_kind *kind, struct draw *draw, stru
         draw->copy++;
     }
     const struct kv_op put = { KV_SET, .key = slice_text("other") };
-    burst->put = (struct op){ OP_WRITE, .client = 2, .write.command = command_encode_program(&put, 1) };
+    burst->put =
+        (struct op){ OP_WRITE, .client = 2, .write.command = command_encode_program(&put, 1) };
 }
 
 static uint64_t submit_burst(struct timed_node *timed, struct burst *burst)
@@ -230,7 +231,8 @@ static struct measurement measure(const struct request_kind *kind, struct draw *
         memcpy(draw->choices, prepared.choices, sizeof draw->choices);
         run_burst(kind, draw, n, &tally);
     }
-    /* The processor may have changed its speed meanwhile.  The slower one is the cautious choice. */
+    /* The processor may have changed its speed meanwhile.  The slower one is the cautious choice.
+     */
     double later_unit_ns = reference_unit_ns();
     unit_ns = MAX(unit_ns, later_unit_ns);
 
@@ -265,7 +267,8 @@ static bool check_draw(const struct request_kind *kind, struct dataset *data, ui
     struct measurement best = { INFINITY, INFINITY, INFINITY };
     struct draw draw;
     for (int attempt = 0; attempt < ATTEMPTS && complaint_about(best) != NULL; attempt++) {
-        uint64_t random = checksum(checksum(seed, slice_text(kind->name)), slice_text(data->shape->name));
+        uint64_t random =
+            checksum(checksum(seed, slice_text(kind->name)), slice_text(data->shape->name));
         draw = (struct draw){ .data = data, .random = random };
         struct measurement measured = measure(kind, &draw);
         best.unit_slowness = MIN(best.unit_slowness, measured.unit_slowness);
@@ -274,9 +277,9 @@ static bool check_draw(const struct request_kind *kind, struct dataset *data, ui
     }
     const char *complaint = complaint_about(best);
     if (complaint != NULL || is_verbose)
-        printf("unit %5.1f  iteration %5.1f  put %5.2f  %s, on %s, seed %llu:%s\n", best.unit_slowness,
-               best.iteration_slowness, best.put_delay, kind->name, data->shape->name,
-               (unsigned long long)seed, draw.choices);
+        printf("unit %5.1f  iteration %5.1f  put %5.2f  %s, on %s, seed %llu:%s\n",
+               best.unit_slowness, best.iteration_slowness, best.put_delay, kind->name,
+               data->shape->name, (unsigned long long)seed, draw.choices);
     if (complaint != NULL)
         printf("    FAILED: %s\n", complaint);
     fflush(stdout);
@@ -299,7 +302,8 @@ static void prepare_process(void)
     keep_freed_memory();
 }
 
-TEST_SETTINGS(.before_all = prepare_process, .timeout_s = 600, .skip_reason = reference_unfit_reason());
+TEST_SETTINGS(.before_all = prepare_process, .timeout_s = 600,
+              .skip_reason = reference_unfit_reason());
 
 LOOP_TEST(units_of_work_predict_the_time_of_each_kind_of_request, 0, N_DATASET_SHAPES)
 {
@@ -314,11 +318,14 @@ LOOP_TEST(units_of_work_predict_the_time_of_each_kind_of_request, 0, N_DATASET_S
     for (uint64_t seed = first_seed; seed < first_seed + draws; seed++) {
         struct dataset data;
         dataset_start(&data, &DATASET_SHAPES[_i]);
-        for (const struct request_kind *kind = REQUEST_KINDS; kind < REQUEST_KINDS + N_REQUEST_KINDS; kind++)
-            if ((only == NULL || strstr(kind->name, only) != NULL) && (_i == 0 || !kind->ignores_dataset))
+        for (const struct request_kind *kind = REQUEST_KINDS;
+             kind < REQUEST_KINDS + N_REQUEST_KINDS; kind++)
+            if ((only == NULL || strstr(kind->name, only) != NULL) &&
+                (_i == 0 || !kind->ignores_dataset))
                 failures += !check_draw(kind, &data, seed, only != NULL);
         dataset_stop(&data);
     }
-    ck_assert_msg(failures == 0, "%u draws exceed a limit: unit and iteration at most %d, put at most %d",
+    ck_assert_msg(failures == 0,
+                  "%u draws exceed a limit: unit and iteration at most %d, put at most %d",
                   failures, SLOWNESS_MAX, PUT_DELAY_MAX);
 }

@@ -1,4 +1,5 @@
-/* timed_node.c - drives the loop of a single node by hand, and skips the time that it would sleep. */
+/* timed_node.c - drives the loop of a single node by hand, and skips the time that it would sleep.
+ */
 #include "timed_node.h"
 
 #include "reference_loop.h"
@@ -66,8 +67,8 @@ static uint64_t sealed_bytes(const struct node *node)
     return sealed.bytes;
 }
 
-/* A node seals the write buffer for a flush, and frees it afterwards, outside its budget.  Both take
- * a fraction of the time that filling the buffer took, and are counted here at that rate. */
+/* A node seals the write buffer for a flush, and frees it afterwards, outside its budget.  Both
+ * take a fraction of the time that filling the buffer took, and are counted here at that rate. */
 struct cost timed_node_iterate(struct timed_node *timed, bool *is_idle)
 {
     enum { SEALED_BYTES_PER_UNIT = 4 * WORK_BUFFER_BYTES };

@@ -33,7 +33,8 @@ void timed_node_wait(struct timed_node *timed);
 /* ---- for preparing a measurement */
 
 void timed_node_await(struct timed_node *timed, const struct op *op); /* until it is done */
-/* Takes the command, applies it, and returns the units of that.  Fails the test if it is refused. */
+/* Takes the command, applies it, and returns the units of that.  Fails the test if it is refused.
+ */
 uint64_t timed_node_write(struct timed_node *timed, struct blob *command);
 void timed_node_flush(struct timed_node *timed);
 uint64_t timed_node_revision(const struct timed_node *timed);

@@ -128,12 +128,13 @@ static void save(struct core_world *w, struct core_node *n, const struct core_en
         memcpy(write->entries, &n->log.at[write->first], write->n * sizeof *write->entries);
     }
     TRACE("            n%u saves ticket=%" PRIu64 "%s first=%" PRIu64 " n=%u", core_slot(n->id) + 1,
-          u->ticket, u->what & RAFT_SAVE_VOTE ? " vote" : "", write->n > 0 ? write->first : 0, write->n);
+          u->ticket, u->what & RAFT_SAVE_VOTE ? " vote" : "", write->n > 0 ? write->first : 0,
+          write->n);
     core_disk_start(w, core_slot(n->id));
 }
 
-/* Together with the log the state changes: where the log begins after a snapshot, that is the state,
- * at the latest after a restart. */
+/* Together with the log the state changes: where the log begins after a snapshot, that is the
+ * state, at the latest after a restart. */
 static void base_stored(struct core_world *w, struct core_node *n, const struct core_write *write)
 {
     if (write->base <= n->disk.base)
@@ -278,14 +279,16 @@ void core_deliver(struct core_world *w, uint32_t number)
 
 static const char *event_name(const struct raft_event *event)
 {
-    static const char *const names[RAFT_EVENT_TYPES] = { "tick", "recv", "propose", "read",
-                                                         "transfer", "unreachable", "sent", "disk", "change",
+    static const char *const names[RAFT_EVENT_TYPES] = { "tick",      "recv",      "propose",
+                                                         "read",      "transfer",  "unreachable",
+                                                         "sent",      "disk",      "change",
                                                          "compacted", "installed", "latency" };
-    return event->type == RAFT_RECV ? raft_msg_type_name(event->recv.msg->type) : names[event->type];
+    return event->type == RAFT_RECV ? raft_msg_type_name(event->recv.msg->type)
+                                    : names[event->type];
 }
 
-static void trace_step(struct core_world *w, const struct core_node *n, const struct raft_event *event,
-                       enum raft_status status)
+static void trace_step(struct core_world *w, const struct core_node *n,
+                       const struct raft_event *event, enum raft_status status)
 {
     const struct raft_msg *msg = event->type == RAFT_RECV ? event->recv.msg : NULL;
     static const char *const verdicts[] = { "ok", "not-leader", "busy", "invalid" };
@@ -328,8 +331,8 @@ raft_msec core_now(const struct core_world *w, uint32_t node)
     return sim_local_ms(&w->node[node]->clock, w->now_us);
 }
 
-enum raft_status core_world_step(struct core_world *w, uint32_t node, const struct raft_event *event,
-                           const struct core_entry *entries)
+enum raft_status core_world_step(struct core_world *w, uint32_t node,
+                                 const struct raft_event *event, const struct core_entry *entries)
 {
     struct core_node *n = w->node[node];
     struct raft_event timed = *event;
@@ -346,7 +349,8 @@ enum raft_status core_world_step(struct core_world *w, uint32_t node, const stru
     core_check_step(w, n, term, vote, commit);
     core_check_witnesses(w, n, event);
     if (n->update.what & RAFT_CONTRADICTED)
-        MUST(false, "I4: the log of %" PRIu64 " contradicts %" PRIu64 " at the committed entry %" PRIu64,
+        MUST(false,
+             "I4: the log of %" PRIu64 " contradicts %" PRIu64 " at the committed entry %" PRIu64,
              n->update.contradiction.leader, n->id, n->update.contradiction.index);
     if (n->update.what & RAFT_FETCH)
         core_fetch(w, node);
@@ -375,7 +379,8 @@ enum raft_status core_propose(struct core_world *w, uint32_t node, uint32_t n)
     struct core_entry entries[CORE_BATCH_MAX];
     for (uint32_t i = 0; i < n; i++) {
         kinds[i] = RAFT_DATA;
-        entries[i] = (struct core_entry){ .term = w->node[node]->update.term, .kind = RAFT_DATA,
+        entries[i] = (struct core_entry){ .term = w->node[node]->update.term,
+                                          .kind = RAFT_DATA,
                                           .value = ++w->next_value };
     }
     struct raft_event event = { .type = RAFT_PROPOSE };
@@ -391,8 +396,8 @@ enum raft_status core_read(struct core_world *w, uint32_t node)
     event.read.tag = w->n_reads++;
     w->read[event.read.tag].open = true;
     w->read[event.read.tag].floor = w->committed;
-    bool early = n->update.role == RAFT_LEADER &&
-                 raft_term_at(n->raft, n->update.commit) != n->update.term;
+    bool early =
+        n->update.role == RAFT_LEADER && raft_term_at(n->raft, n->update.commit) != n->update.term;
     enum raft_status status = core_world_step(w, node, &event, NULL);
     if (status != RAFT_OK)
         w->read[event.read.tag].open = false;
@@ -415,8 +420,8 @@ void core_disk_done(struct core_world *w, uint32_t node)
 void core_crash(struct core_world *w, uint32_t node, uint32_t kept)
 {
     struct core_node *n = w->node[node];
-    TRACE("%10" PRIu64 "  n%u crashes, %u of %u unfinished writes are kept", w->now_us, node + 1, kept,
-          n->n_writes);
+    TRACE("%10" PRIu64 "  n%u crashes, %u of %u unfinished writes are kept", w->now_us, node + 1,
+          kept, n->n_writes);
     n->up = n->paused = false;
     n->boot_id++;
     while (n->n_held > 0)
@@ -448,19 +453,24 @@ void core_restart(struct core_world *w, uint32_t node, raft_index applied)
         if (i == base + 1 || n->log.at[i].term != n->log.at[i - 1].term)
             runs[n_runs++] = (struct raft_run){ i, n->log.at[i].term };
     }
-    struct raft_boot boot = { .term = n->disk_term, .vote = n->disk_vote,
-                              .base_index = base, .base_term = base == 0 ? 0 : n->log.at[base].term,
-                              .last_index = n->log.last, .runs = runs, .n_runs = n_runs,
-                              .configs = configs, .mark = n->disk_mark };
-    /* What a node can know to be committed when it starts is durable on its own disk, too: its state
-     * never gets ahead of its log. */
+    struct raft_boot boot = { .term = n->disk_term,
+                              .vote = n->disk_vote,
+                              .base_index = base,
+                              .base_term = base == 0 ? 0 : n->log.at[base].term,
+                              .last_index = n->log.last,
+                              .runs = runs,
+                              .n_runs = n_runs,
+                              .configs = configs,
+                              .mark = n->disk_mark };
+    /* What a node can know to be committed when it starts is durable on its own disk, too: its
+     * state never gets ahead of its log. */
     boot.commit = core_known_committed(w, n, applied);
     boot.members = *core_config_at(w, n, &n->log, boot.commit);
     boot.n_configs = core_boot_configs(w, n, boot.commit, configs);
     n->state = boot.commit;
-    TRACE("%10" PRIu64 "  n%u starts term=%" PRIu64 " vote=%" PRIu64 " base=%" PRIu64 " last=%" PRIu64
-          " applied=%" PRIu64, w->now_us, node + 1, boot.term, boot.vote, base, boot.last_index,
-          boot.commit);
+    TRACE("%10" PRIu64 "  n%u starts term=%" PRIu64 " vote=%" PRIu64 " base=%" PRIu64
+          " last=%" PRIu64 " applied=%" PRIu64,
+          w->now_us, node + 1, boot.term, boot.vote, base, boot.last_index, boot.commit);
     n->config.seed = sim_draw(&w->random); /* each boot draws other timeouts */
     raft_init(n->raft, &n->config, &boot, core_now(w, node));
     n->issued = n->durable = 0;

@@ -1,5 +1,5 @@
-/* core_lost_disk.c - tier 1: a disk is lost at any moment, and its node comes back with an empty one,
- * under its old id and with the flags of its first start.
+/* core_lost_disk.c - tier 1: a disk is lost at any moment, and its node comes back with an empty
+ * one, under its old id and with the flags of its first start.
  *
  * One disk in a run: of three copies that is as many as may be lost.  The node is not notified that
  * it is refused, so it keeps asking, voting and acknowledging: none of it may count. */
@@ -43,7 +43,8 @@ void core_wipe(struct core_world *w, uint32_t node)
     n->log.last = n->disk.last = n->log.base = n->disk.base = 0;
     memset(&n->log.at[0], 0, sizeof n->log.at[0]);
     memset(&n->disk.at[0], 0, sizeof n->disk.at[0]);
-    sim_heap_add(&w->heap, w->now_us + 1000 * sim_below(&w->random, 400), CORE_RESTART, node, n->boot_id, 0);
+    sim_heap_add(&w->heap, w->now_us + 1000 * sim_below(&w->random, 400), CORE_RESTART, node,
+                 n->boot_id, 0);
 }
 
 uint32_t core_vote_slot(const struct core_node *n)
@@ -84,7 +85,8 @@ bool core_do_without_wiped(struct core_world *w)
         return true;
     for (uint32_t i = 0; i < w->n; i++) {
         const struct core_node *n = w->node[i];
-        const struct raft_members *of[] = { core_config(w, n), core_config_at(w, n, &n->disk, n->disk.last),
+        const struct raft_members *of[] = { core_config(w, n),
+                                            core_config_at(w, n, &n->disk, n->disk.last),
                                             core_config_at(w, n, &n->log, n->update.commit) };
         /* Entries that only a learner has never spread: the cluster bootstraps again. */
         if (n->config.witness || !((core_all_voters(of[0]) | core_all_voters(of[2])) >> i & 1))

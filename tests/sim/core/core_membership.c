@@ -1,5 +1,5 @@
-/* core_membership.c - changes of the configuration in tier 1: which one each log says is in use, what
- * clients ask for, and what must hold of them (I12). */
+/* core_membership.c - changes of the configuration in tier 1: which one each log says is in use,
+ * what clients ask for, and what must hold of them (I12). */
 #include "tests/sim/core/core.h"
 
 #include <inttypes.h>
@@ -10,7 +10,8 @@
 
 /* ---- what is in use */
 
-const struct raft_members *core_config_of(const struct core_world *w, const struct core_entry *entry)
+const struct raft_members *core_config_of(const struct core_world *w,
+                                          const struct core_entry *entry)
 {
     return entry->kind == RAFT_MEMBERS ? &w->configs[entry->value - CONFIG_VALUE] : NULL;
 }
@@ -29,9 +30,11 @@ const struct raft_members *core_config_at(const struct core_world *w, const stru
     return at == 0 ? &n->base_members : core_config_of(w, entry_at(w, log, at));
 }
 
-const struct raft_members *core_config_in(const struct core_world *w, const struct core_entry *snapshot)
+const struct raft_members *core_config_in(const struct core_world *w,
+                                          const struct core_entry *snapshot)
 {
-    return snapshot->config == 0 ? &w->members : core_config_of(w, &w->committed_at[snapshot->config]);
+    return snapshot->config == 0 ? &w->members
+                                 : core_config_of(w, &w->committed_at[snapshot->config]);
 }
 
 const struct raft_members *core_config(const struct core_world *w, const struct core_node *n)
@@ -99,24 +102,30 @@ static bool majorities_overlap(const struct raft_members *a, const struct raft_m
 struct core_entry core_config_entry(struct core_world *w, const struct core_node *n)
 {
     const struct raft_update *u = &n->update;
-    const struct raft_members *before = core_config(w, n), *after = raft_members(n->raft, NULL, NULL);
+    const struct raft_members *before = core_config(w, n),
+                              *after = raft_members(n->raft, NULL, NULL);
     raft_index last = n->log.at[n->log.last].config;
-    MUST(last <= u->commit, "I12: %" PRIu64 " changes the configuration, but the one at %" PRIu64
-         " is not committed", n->id, last);
+    MUST(last <= u->commit,
+         "I12: %" PRIu64 " changes the configuration, but the one at %" PRIu64 " is not committed",
+         n->id, last);
     MUST(before->bootstrapping || n->log.at[u->commit].term == u->term,
          "I12: %" PRIu64 " changes the configuration before a commit of its term", n->id);
     MUST(majorities_overlap(before, after), "I12: %" PRIu64 " leaves no common majority", n->id);
     MUST(w->n_configs < CORE_CONFIGS_MAX, "the simulator has too few configurations");
-    struct core_entry entry = { .term = u->term, .kind = RAFT_MEMBERS,
+    struct core_entry entry = { .term = u->term,
+                                .kind = RAFT_MEMBERS,
                                 .value = CONFIG_VALUE + w->n_configs };
     w->configs[w->n_configs++] = *after;
     w->coverage[CORE_BOOTSTRAPS] += before->bootstrapping;
     w->coverage[CORE_JOINT_ENTERED] += after->joint;
-    w->coverage[CORE_TWO_WITNESSES] += __builtin_popcount(core_all_voters(after) & w->options.witnesses) == 2;
+    w->coverage[CORE_TWO_WITNESSES] +=
+        __builtin_popcount(core_all_voters(after) & w->options.witnesses) == 2;
     w->coverage[CORE_JOINT_LEFT] += before->joint;
-    w->coverage[CORE_FINISHED_BY_ANOTHER] += before->joint && entry_at(w, &n->log, last)->term != u->term;
+    w->coverage[CORE_FINISHED_BY_ANOTHER] +=
+        before->joint && entry_at(w, &n->log, last)->term != u->term;
     w->coverage[CORE_LEARNER_CHANGES] += !before->joint && !after->joint;
-    w->coverage[CORE_LEADERS_LEAVE] += before->joint && !(core_voters(after) >> core_slot(n->id) & 1);
+    w->coverage[CORE_LEADERS_LEAVE] +=
+        before->joint && !(core_voters(after) >> core_slot(n->id) & 1);
     for (uint32_t i = 0; before->joint && i < before->n; i++)
         w->coverage[CORE_PROMOTIONS] += before->at[i].voter && !before->at[i].old_voter;
     return entry;
@@ -124,7 +133,8 @@ struct core_entry core_config_entry(struct core_world *w, const struct core_node
 
 static bool are_equal(const struct raft_members *a, const struct raft_members *b)
 {
-    if (a->n != b->n || a->joint != b->joint || a->bootstrapping != b->bootstrapping || a->version != b->version)
+    if (a->n != b->n || a->joint != b->joint || a->bootstrapping != b->bootstrapping ||
+        a->version != b->version)
         return false;
     for (uint32_t i = 0; i < a->n; i++)
         if (a->at[i].id != b->at[i].id || a->at[i].voter != b->at[i].voter ||
@@ -140,7 +150,8 @@ void core_check_config(const struct core_world *w, const struct core_node *n)
     raft_index index;
     const struct raft_members *used = raft_members(n->raft, &index, NULL);
     MUST(are_equal(used, core_config(w, n)),
-         "B32: %" PRIu64 " uses the configuration of %" PRIu64 ", but its log's latest is at %" PRIu64,
+         "B32: %" PRIu64 " uses the configuration of %" PRIu64
+         ", but its log's latest is at %" PRIu64,
          n->id, index, n->log.at[n->log.last].config);
 }
 
@@ -156,8 +167,8 @@ void core_check_election(const struct core_world *w, const struct core_node *n)
         voters |= core_all_voters(before);
     }
     MUST(voters >> core_slot(n->id) & 1, "B10: %" PRIu64 " leads and is not a voter", n->id);
-    MUST(core_is_majority(m, core_votes_for(w, m, n->update.term, n->id)), "I1: %" PRIu64 " leads term %" PRIu64 " without a majority", n->id,
-         n->update.term);
+    MUST(core_is_majority(m, core_votes_for(w, m, n->update.term, n->id)),
+         "I1: %" PRIu64 " leads term %" PRIu64 " without a majority", n->id, n->update.term);
 }
 
 /* ---- the configurations in a log, for a start */
@@ -171,7 +182,8 @@ uint32_t core_boot_configs(const struct core_world *w, const struct core_node *n
          i = n->log.at[i - 1].config)
         at[count++] = i;
     for (uint32_t i = 0; i < count; i++)
-        out[i] = (struct raft_config_at){ at[count - 1 - i], *core_config_of(w, &n->log.at[at[count - 1 - i]]) };
+        out[i] = (struct raft_config_at){ at[count - 1 - i],
+                                          *core_config_of(w, &n->log.at[at[count - 1 - i]]) };
     return count;
 }
 
@@ -184,13 +196,15 @@ static void set_state(const struct core_world *w, struct raft_members *m, const 
     memset(m, 0, sizeof *m);
     for (uint32_t i = 0; i < w->n; i++)
         if (state[i] != NOTHING)
-            m->at[m->n++] = (struct raft_member){ .id = i + 1, .voter = state[i] == VOTER,
+            m->at[m->n++] = (struct raft_member){ .id = i + 1,
+                                                  .voter = state[i] == VOTER,
                                                   .witness = w->node[i]->config.witness };
 }
 
 /* Another configuration than `now` leads to: one member changes, or several, or one replaces
  * another.  Few voters are asked for rarely. */
-static bool draw_members(struct core_world *w, const struct raft_members *now, struct raft_members *m)
+static bool draw_members(struct core_world *w, const struct raft_members *now,
+                         struct raft_members *m)
 {
     struct sim_random *r = &w->random;
     uint8_t state[CORE_NODES_MAX] = { NOTHING };
@@ -220,7 +234,8 @@ static bool draw_members(struct core_world *w, const struct raft_members *now, s
     return voters >= 3 || (voters > 0 && sim_below(r, 6) == 0);
 }
 
-static enum raft_status change_to(struct core_world *w, uint32_t node, const struct raft_members *members)
+static enum raft_status change_to(struct core_world *w, uint32_t node,
+                                  const struct raft_members *members)
 {
     struct raft_event event = { .type = RAFT_CHANGE };
     event.change.members = members;
@@ -233,7 +248,8 @@ static enum raft_status change_to(struct core_world *w, uint32_t node, const str
 enum raft_status core_change(struct core_world *w, uint32_t node)
 {
     struct raft_members members;
-    if (w->n_configs + 8 > CORE_CONFIGS_MAX || !draw_members(w, core_config(w, w->node[node]), &members))
+    if (w->n_configs + 8 > CORE_CONFIGS_MAX ||
+        !draw_members(w, core_config(w, w->node[node]), &members))
         return RAFT_INVALID;
     return change_to(w, node, &members);
 }
@@ -243,7 +259,8 @@ bool core_draw_change(struct core_world *w, uint32_t leader, struct raft_members
 {
     const struct raft_members *now = core_config(w, w->node[leader]);
     return draw_members(w, now, members) && core_voters(members) != core_voters(now) &&
-           __builtin_popcount(core_voters(members)) <= RAFT_VOTERS_MAX && raft_witnesses_are_valid(members);
+           __builtin_popcount(core_voters(members)) <= RAFT_VOTERS_MAX &&
+           raft_witnesses_are_valid(members);
 }
 
 /* A voter-to-be must have answered first, as a learner.  False: all have been asked already. */
@@ -253,7 +270,8 @@ bool core_introduce(struct core_world *w, uint32_t leader, const struct raft_mem
     uint32_t n = first.n;
     for (uint32_t i = 0; i < members->n; i++)
         if (members->at[i].voter && !core_is_member(&first, members->at[i].id))
-            first.at[first.n++] = (struct raft_member){ .id = members->at[i].id, .witness = members->at[i].witness };
+            first.at[first.n++] =
+                (struct raft_member){ .id = members->at[i].id, .witness = members->at[i].witness };
     if (first.n == n)
         return false;
     MUST(change_to(w, leader, &first) == RAFT_OK, "I13: a leader refuses learners");

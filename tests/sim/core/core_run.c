@@ -17,8 +17,20 @@ enum {
 };
 
 enum fault {
-    FAULT_CRASH, FAULT_CRASH_ALL, FAULT_PAUSE, FAULT_ISOLATE, FAULT_DEAF, FAULT_MUTE, FAULT_LINK,
-    FAULT_SPLIT, FAULT_HEAL, FAULT_LINK_DELAY, FAULT_TRANSFER, FAULT_STALL, FAULT_WIPE, FAULTS
+    FAULT_CRASH,
+    FAULT_CRASH_ALL,
+    FAULT_PAUSE,
+    FAULT_ISOLATE,
+    FAULT_DEAF,
+    FAULT_MUTE,
+    FAULT_LINK,
+    FAULT_SPLIT,
+    FAULT_HEAL,
+    FAULT_LINK_DELAY,
+    FAULT_TRANSFER,
+    FAULT_STALL,
+    FAULT_WIPE,
+    FAULTS
 };
 
 /* ---- the machine */
@@ -33,8 +45,10 @@ static uint64_t timeouts_us(const struct core_world *w, uint32_t n)
 static void report_latency(struct core_world *w, uint32_t i, bool truthful)
 {
     struct raft_event event = { .type = RAFT_LATENCY };
-    event.latency.write_ms = truthful ? 2 * w->machine.flush_us / 1000 : sim_swarm(&w->random, FALSE_WRITE_MS);
-    event.latency.round_trip_ms = truthful ? w->machine.round_trip_us / 1000 : sim_swarm(&w->random, FALSE_ROUND_TRIP_MS);
+    event.latency.write_ms =
+        truthful ? 2 * w->machine.flush_us / 1000 : sim_swarm(&w->random, FALSE_WRITE_MS);
+    event.latency.round_trip_ms =
+        truthful ? w->machine.round_trip_us / 1000 : sim_swarm(&w->random, FALSE_ROUND_TRIP_MS);
     event.latency.pause_ms = truthful ? 0 : event.latency.write_ms;
     core_world_step(w, i, &event, NULL);
 }
@@ -118,14 +132,17 @@ static void start_nodes(struct core_world *w)
     w->members.n = o->voters + o->learners;
     w->members.bootstrapping = o->incarnations;
     w->n = w->wiped = w->members.n + o->spares;
-    TRACE("seed=%" PRIu64 " voters=%u learners=%u loss=%u duplicate=%u late=%u delay_us=%u disk_us=%u "
+    TRACE("seed=%" PRIu64
+          " voters=%u learners=%u loss=%u duplicate=%u late=%u delay_us=%u disk_us=%u "
           "pre_vote=%d check_quorum=%d batch=%u inflight=%u heartbeat_ms=%u wild_clocks=%d",
           w->seed, o->voters, o->learners, o->loss, o->duplicate, o->late, o->delay_us, o->disk_us,
           config.pre_vote, config.check_quorum, config.batch_entries, config.max_inflight,
           (unsigned)config.heartbeat_ms, o->skewed_clocks);
     for (uint32_t i = 0; i < w->members.n; i++)
-        w->members.at[i] = (struct raft_member){ .id = i + 1, .voter = i < o->voters,
-                                                 .witness = !o->incarnations && o->witnesses >> i & 1 };
+        w->members.at[i] =
+            (struct raft_member){ .id = i + 1,
+                                  .voter = i < o->voters,
+                                  .witness = !o->incarnations && o->witnesses >> i & 1 };
     for (uint32_t i = 0; i < w->n; i++) {
         struct core_node *n = w->node[i];
         n->base_members = w->members;
@@ -209,7 +226,8 @@ static void crash(struct core_world *w, uint32_t i)
         return;
     uint32_t kept = w->options.keep_writes ? sim_below(&w->random, n->n_writes + 1) : 0;
     core_crash(w, i, kept);
-    sim_heap_add(&w->heap, w->now_us + 1000 * sim_below(&w->random, 400), CORE_RESTART, i, n->boot_id, 0);
+    sim_heap_add(&w->heap, w->now_us + 1000 * sim_below(&w->random, 400), CORE_RESTART, i,
+                 n->boot_id, 0);
 }
 
 static void pause_node(struct core_world *w, uint32_t i)
@@ -229,7 +247,8 @@ static void cut_links(struct core_world *w, enum fault how)
 {
     uint32_t victim = sim_below(&w->random, w->n), other = sim_below(&w->random, w->n);
     uint32_t half = (uint32_t)sim_draw(&w->random);
-    TRACE("%10" PRIu64 "  network: fault %d on n%u n%u", w->now_us, (int)how, victim + 1, other + 1);
+    TRACE("%10" PRIu64 "  network: fault %d on n%u n%u", w->now_us, (int)how, victim + 1,
+          other + 1);
     for (uint32_t i = 0; i < w->n; i++) {
         if (how == FAULT_ISOLATE || how == FAULT_MUTE)
             w->cut[victim][i] = true;
@@ -328,7 +347,8 @@ static void inject_random_fault(struct core_world *w)
     default:
         cut_links(w, fault);
     }
-    sim_heap_add(&w->heap, w->now_us + sim_below(&w->random, 2 * w->options.fault_us), CORE_FAULT, 0, 0, 0);
+    sim_heap_add(&w->heap, w->now_us + sim_below(&w->random, 2 * w->options.fault_us), CORE_FAULT,
+                 0, 0, 0);
 }
 
 /* ---- clients */
@@ -339,8 +359,8 @@ static void client(struct core_world *w)
     if (leader < w->n && sim_below(&w->random, 3) != 0)
         i = leader;
     const struct core_node *n = w->node[i];
-    sim_heap_add(&w->heap, w->now_us + 1 + sim_below(&w->random, 2 * w->options.client_us), CORE_CLIENT,
-                 0, 0, 0);
+    sim_heap_add(&w->heap, w->now_us + 1 + sim_below(&w->random, 2 * w->options.client_us),
+                 CORE_CLIENT, 0, 0, 0);
     if (!n->up || n->paused || n->n_writes > CORE_WRITES_MAX / 2)
         return;
     if (w->options.change > 0 && sim_chance(&w->random, w->options.change))
@@ -518,8 +538,9 @@ static bool converged(const struct core_world *w)
         return false;
     for (uint32_t i = 0; i < w->n; i++) {
         const struct core_node *n = w->node[i];
-        bool has_all = n->config.witness ? core_has_mark(n, raft_last_noop(l->raft), l->update.term)
-                                         : n->update.commit == l->log.last && n->disk.last == l->log.last;
+        bool has_all = n->config.witness
+                           ? core_has_mark(n, raft_last_noop(l->raft), l->update.term)
+                           : n->update.commit == l->log.last && n->disk.last == l->log.last;
         if (is_healthy(w, i) && core_is_member(members, n->id) &&
             (n->update.term != l->update.term || n->update.leader != l->id || !has_all))
             return false;
@@ -574,7 +595,9 @@ static bool must_converge(struct core_world *w, const char *when)
 {
     uint64_t allowed_us = timeouts_us(w, LIVENESS_TIMEOUTS) + catch_up_us(w), end;
     if (w->options.change > 0 && !w->node[0]->config.pre_vote)
-        allowed_us += 2 * timeouts_us(w, LIVENESS_TIMEOUTS); /* a removed node raises terms until there is a leader */
+        allowed_us +=
+            2 * timeouts_us(
+                    w, LIVENESS_TIMEOUTS); /* a removed node raises terms until there is a leader */
     end = w->now_us + allowed_us;
     while (!converged(w)) {
         bool is_refused = w->now_us >= end && core_waits_for_marked_entry(w);
@@ -606,7 +629,8 @@ static void must_serve(struct core_world *w)
     struct core_node *l = w->node[leader];
     raft_term term = l->update.term;
     raft_index last = l->log.last;
-    if (core_propose(w, leader, 1) != RAFT_OK) { /* that transfer has its deadline from a false measurement */
+    if (core_propose(w, leader, 1) !=
+        RAFT_OK) { /* that transfer has its deadline from a false measurement */
         pass(w, 4 * 1000 * (FALSE_WRITE_MS + FALSE_ROUND_TRIP_MS));
         MUST(core_propose(w, leader, 1) == RAFT_OK, "I13: a leader refuses a write");
     }
@@ -616,7 +640,8 @@ static void must_serve(struct core_world *w)
     pass(w, timeouts_us(w, SETTLE_TIMEOUTS));
     MUST(w->committed > last, "I13: a write was not committed");
     MUST(!w->read[tag].open, "I13: a read is never answered");
-    MUST(core_leader(w) == leader && l->update.term == term, "I13: a leader was deposed without need");
+    MUST(core_leader(w) == leader && l->update.term == term,
+         "I13: a leader was deposed without need");
 }
 
 /* One link fails, one way or both: the leader may change, but work gets done (B11). */
@@ -686,7 +711,8 @@ static void must_change(struct core_world *w)
         return;
     if (core_introduce(w, leader, &members)) {
         must_converge(w, "after members were added");
-        pass(w, 10000 + 2 * machine_commit_us(&w->machine)); /* their first answers may still be in flight */
+        pass(w, 10000 + 2 * machine_commit_us(
+                                &w->machine)); /* their first answers may still be in flight */
     }
     core_must_change(w, core_leader(w), &members);
     must_converge(w, "after a change of the members");
@@ -712,7 +738,8 @@ static void must_stay_led(struct core_world *w)
 static void must_fail_over(struct core_world *w)
 {
     uint32_t voters = core_voters(core_config(w, w->node[core_leader(w)]));
-    uint32_t witnesses = voters & w->options.witnesses, spare = (uint32_t)(__builtin_popcount(voters) - 1) / 2;
+    uint32_t witnesses = voters & w->options.witnesses,
+             spare = (uint32_t)(__builtin_popcount(voters) - 1) / 2;
     if (witnesses == 0 || spare == 0 || voters & w->gone || w->machine.hiccups > 0)
         return;
     if (!w->node[0]->config.pre_vote && !w->node[0]->config.check_quorum && w->gone != 0)
@@ -746,7 +773,9 @@ static void must_keep_terms(struct core_world *w)
     const raft_term last = UINT64_MAX >> 2;
     uint32_t i = sim_below(&w->random, w->n);
     struct core_node *n = w->node[i];
-    struct raft_msg forged = { .type = RAFT_HEARTBEAT, .from = i == 0 ? 2 : 1, .to = n->id, .term = last };
+    struct raft_msg forged = {
+        .type = RAFT_HEARTBEAT, .from = i == 0 ? 2 : 1, .to = n->id, .term = last
+    };
     forged.incarnation = w->node[core_slot(forged.from) % w->n]->config.incarnation;
     struct raft_event event = { .type = RAFT_RECV, .now = core_now(w, i), .recv.msg = &forged };
     if (!n->up)
@@ -782,7 +811,8 @@ void core_run_seed(uint64_t seed, uint64_t *coverage)
     must_stay_led(w);
     must_serve_without_a_link(w);
     return_minority(w);
-    if (core_do_without_wiped(w)) /* a bootstrap that ended after the healing may have recorded the lost disk */
+    if (core_do_without_wiped(
+            w)) /* a bootstrap that ended after the healing may have recorded the lost disk */
         must_fail_over(w);
     core_check_end(w);
     must_keep_terms(w);

@@ -13,7 +13,8 @@ uint64_t core_chain_at(const struct core_world *w, const struct core_log *log, r
 }
 
 /* What a node knows to be committed and has durably, so that its state may hold it durably. */
-raft_index core_known_committed(const struct core_world *w, const struct core_node *n, raft_index commit)
+raft_index core_known_committed(const struct core_world *w, const struct core_node *n,
+                                raft_index commit)
 {
     raft_index known = commit < n->disk.last ? commit : n->disk.last;
     while (known > n->state && core_chain_at(w, &n->disk, known) != w->committed_at[known].chain)
@@ -70,8 +71,8 @@ static void compact(struct core_world *w, uint32_t node)
     core_disk_start(w, node);
     struct raft_event event = { .type = RAFT_COMPACTED };
     event.compacted.last = last;
-    MUST(core_world_step(w, node, &event, NULL) == RAFT_OK, "%" PRIu64 " may not compact up to %" PRIu64,
-         n->id, last);
+    MUST(core_world_step(w, node, &event, NULL) == RAFT_OK,
+         "%" PRIu64 " may not compact up to %" PRIu64, n->id, last);
 }
 
 void core_compact(struct core_world *w)
@@ -86,7 +87,8 @@ void core_compact(struct core_world *w)
     compact(w, node);
     uint32_t from = sim_below(&w->random, w->n);
     if (!w->healed && from != node && sim_chance(&w->random, w->options.unasked))
-        core_open(w, node, w->node[node]->boot_id, from); /* what was fetched may come when it is not needed */
+        core_open(w, node, w->node[node]->boot_id,
+                  from); /* what was fetched may come when it is not needed */
 }
 
 /* ---- fetching */
@@ -108,7 +110,8 @@ void core_fetch(struct core_world *w, uint32_t node)
     n->fetch_until = w->now_us + 10000 + 2 * w->options.fetch_us;
     w->coverage[CORE_FETCHES]++;
     uint32_t us = sim_between(&w->random, 50, w->healed ? 4000 : w->options.delay_us);
-    sim_heap_add(&w->heap, w->now_us + us, CORE_OPEN, node, n->boot_id, core_slot(n->update.leader));
+    sim_heap_add(&w->heap, w->now_us + us, CORE_OPEN, node, n->boot_id,
+                 core_slot(n->update.leader));
 }
 
 static uint32_t transfer_new(struct core_world *w)
@@ -128,21 +131,27 @@ void core_open(struct core_world *w, uint32_t to, uint32_t boot_id, uint32_t fro
         return;
     uint32_t i = transfer_new(w);
     raft_index least = source->log.base, most = source->update.commit;
-    if (i == CORE_TRANSFERS_MAX || !source->up || source->paused || w->cut[from][to] || w->cut[to][from] ||
-        most == 0) {
+    if (i == CORE_TRANSFERS_MAX || !source->up || source->paused || w->cut[from][to] ||
+        w->cut[to][from] || most == 0) {
         lost(w, n, "nobody gives one");
         return;
     }
     struct core_transfer *t = &w->transfers[i];
-    raft_index index = sim_below(r, 2) == 0 ? most : least + sim_below(r, (uint32_t)(most - least) + 1);
+    raft_index index =
+        sim_below(r, 2) == 0 ? most : least + sim_below(r, (uint32_t)(most - least) + 1);
     index = index == 0 ? most : index;
-    *t = (struct core_transfer){ .used = true, .from = from, .to = to, .from_boot_id = source->boot_id,
-                                 .to_boot_id = boot_id, .index = index, .entry = source->log.at[index] };
+    *t = (struct core_transfer){ .used = true,
+                                 .from = from,
+                                 .to = to,
+                                 .from_boot_id = source->boot_id,
+                                 .to_boot_id = boot_id,
+                                 .index = index,
+                                 .entry = source->log.at[index] };
     uint64_t at = w->now_us + sim_between(r, 50, w->healed ? 20000 : w->options.fetch_us + 50);
     t->fails = !w->healed && sim_chance(r, w->options.fetch_loss);
     t->again = !w->healed && sim_chance(r, w->options.duplicate);
-    TRACE("%10" PRIu64 "  n%u fetches a snapshot of %" PRIu64 "/%" PRIu64 " from n%u", w->now_us, to + 1,
-          index, t->entry.term, from + 1);
+    TRACE("%10" PRIu64 "  n%u fetches a snapshot of %" PRIu64 "/%" PRIu64 " from n%u", w->now_us,
+          to + 1, index, t->entry.term, from + 1);
     sim_heap_add(&w->heap, at, CORE_FETCHED, i, 0, 0);
 }
 
@@ -158,8 +167,8 @@ static void install(struct core_world *w, const struct core_transfer *t)
     bool leads = n->update.role == RAFT_LEADER, term_came = t->entry.term <= n->update.term;
     enum raft_status status = core_world_step(w, t->to, &event, &t->entry);
     MUST((status == RAFT_OK) == (is_newer && !leads && term_came),
-         "B51: %" PRIu64 " %s a snapshot of %" PRIu64, n->id, status == RAFT_OK ? "takes" : "refuses",
-         t->index);
+         "B51: %" PRIu64 " %s a snapshot of %" PRIu64, n->id,
+         status == RAFT_OK ? "takes" : "refuses", t->index);
     w->coverage[status == RAFT_OK ? CORE_INSTALLED : CORE_SNAPSHOTS_REFUSED]++;
 }
 
@@ -178,7 +187,8 @@ void core_fetched(struct core_world *w, uint32_t i)
         t->used = t->late = true;
         t->again = false;
         w->coverage[CORE_SNAPSHOTS_LATE]++;
-        sim_heap_add(&w->heap, w->now_us + sim_below(&w->random, w->options.late_us), CORE_FETCHED, i, 0, 0);
+        sim_heap_add(&w->heap, w->now_us + sim_below(&w->random, w->options.late_us), CORE_FETCHED,
+                     i, 0, 0);
     }
     if (!done.late) {
         w->coverage[CORE_RECEIVER_CRASHED] += !same_receiver;

@@ -6,8 +6,8 @@
  * checks the invariants against the oracle (global state that only the simulator knows);
  * real_auth.c checks permissions against a model; real_leases.c keeps leases; real_watches.c
  * watches; real_retries.c repeats writes; real_programs.c and real_store.c compare the store with a
- * model; real_space.c fills the disks; real_split.c founds a second cluster; real_versions.c mixes two
- * releases; real_run.c injects faults. */
+ * model; real_space.c fills the disks; real_split.c founds a second cluster; real_versions.c mixes
+ * two releases; real_run.c injects faults. */
 #ifndef SIM_REAL_REAL_H
 #define SIM_REAL_REAL_H
 
@@ -35,9 +35,9 @@ enum {
 struct real_packet {
     struct blob *body; /* NULL: unused */
     uint32_t from, to, next_free;
-    uint32_t boot_id;          /* of the sender */
-    bool stuck;             /* in a stalled connection, until that times out */
-    bool doubled;           /* there is or was a copy */
+    uint32_t boot_id; /* of the sender */
+    bool stuck;       /* in a stalled connection, until that times out */
+    bool doubled;     /* there is or was a copy */
     enum lane lane;
 };
 
@@ -58,28 +58,29 @@ struct real_node {
     struct log_store *log;
     struct state_store *state;
     struct snapshot_store *snapshots;
-    struct node *node;      /* NULL: down */
+    struct node *node; /* NULL: down */
     struct network_events events;
     bool woken, storage_woken, paused, refused, removed;
-    bool gone;              /* its disk is corrupt, or it was refused for an empty one: it does not come back */
-    bool corrupted;              /* it has injected corruption */
-    raft_index flipped_entry;    /* the corruption of its log, if any */
+    bool gone; /* its disk is corrupt, or it was refused for an empty one: it does not come back */
+    bool corrupted;           /* it has injected corruption */
+    raft_index flipped_entry; /* the corruption of its log, if any */
     size_t flipped_bit;
-    bool repairable;        /* only of its state, so `corrupted` ends with a repair */
-    bool must_check;        /* it has met that damage */
+    bool repairable;             /* only of its state, so `corrupted` ends with a repair */
+    bool must_check;             /* it has met that damage */
     struct raft_members members; /* the last that it knew while it was repairable */
-    bool replaced;          /* it has another disk than it began with */
-    bool dying;             /* crashing: results no longer reach clients */
-    uint64_t promised_until_ms; /* the end of its promise to a leader, by its own clock */
+    bool replaced;               /* it has another disk than it began with */
+    bool dying;                  /* crashing: results no longer reach clients */
+    uint64_t promised_until_ms;  /* the end of its promise to a leader, by its own clock */
     uint32_t boot_id;
     uint64_t flood_us;
     uint32_t flood_frames;
     uint64_t timer_us, stalled_until_us, wall_skew_ms;
-    uint32_t slow_us;       /* added to each write of its log and its state */
-    bool writing[3];        /* log, state, snapshots: the oldest job is under way */
-    uint32_t held_queues;   /* a bit for each of these: no job begins */
+    uint32_t slow_us;     /* added to each write of its log and its state */
+    bool writing[3];      /* log, state, snapshots: the oldest job is under way */
+    uint32_t held_queues; /* a bit for each of these: no job begins */
     struct real_outgoing out[SIM_NODES_MAX][LANES];
-    struct real_packet forward; /* the last to arrive with a forwarded write; `boot_id` is this node's */
+    struct real_packet
+        forward; /* the last to arrive with a forwarded write; `boot_id` is this node's */
 
     /* oracle: kept across restarts, except for the first two */
     raft_index commit, applied;
@@ -96,11 +97,11 @@ struct real_options {
     uint32_t witnesses;    /* a set of bits */
     uint32_t first, churn; /* nodes that begin the cluster; mean us between changes, or 0 */
     uint32_t loss, duplicate, late, unreachable;
-    uint32_t stops;        /* a process stops just as a message comes, which then waits in its socket */
+    uint32_t stops; /* a process stops just as a message comes, which then waits in its socket */
     uint32_t delay_us, late_us, log_us, state_us;
     uint32_t fault_us, think_us, timeout_ms;
-    uint32_t weight[16];   /* of each fault */
-    uint32_t mix[12];      /* of each operation */
+    uint32_t weight[16]; /* of each fault */
+    uint32_t mix[12];    /* of each operation */
     uint32_t safety_ms;
     uint32_t election_min_ms, election_max_ms, heartbeat_ms, batch_entries, linger_ms, flush_ms;
     uint32_t cache_bytes, degraded_after_ms;
@@ -109,15 +110,15 @@ struct real_options {
     uint32_t snapshot_chunk, snapshot_faults;
     uint32_t timeouts; /* each start draws an election timeout up to this many times as long */
     bool pre_vote, check_quorum, skewed_clocks, keep_writes, local_only, lease_stress;
-    bool learner_stress;   /* learners stall, and any change is requested meanwhile */
-    bool auth;             /* roles and tokens come and go */
-    bool programs;         /* clients send random programs, and a model checks all revisions */
+    bool learner_stress; /* learners stall, and any change is requested meanwhile */
+    bool auth;           /* roles and tokens come and go */
+    bool programs;       /* clients send random programs, and a model checks all revisions */
     uint32_t unfinished_crashes; /* a node crashes when its disk holds part of an entry */
     uint64_t history_bytes, history_age_ms, quota;
-    bool small_disks;      /* a client and another program fill them */
-    bool leases;           /* clients keep leases */
-    bool watches;          /* clients watch */
-    bool txns;             /* some writes are transactions or additions, and the first key is a counter */
+    bool small_disks; /* a client and another program fill them */
+    bool leases;      /* clients keep leases */
+    bool watches;     /* clients watch */
+    bool txns; /* some writes are transactions or additions, and the first key is a counter */
 };
 
 enum real_counter {
@@ -266,10 +267,10 @@ struct real_op {
     struct op op;
     TAILQ_ENTRY(real_op) link; /* of all that live */
     uint32_t client, node;
-    uint32_t boot_id;           /* of the node */
+    uint32_t boot_id; /* of the node */
     bool abandoned;
     uint64_t call;
-    uint32_t kind;           /* enum real_kind */
+    uint32_t kind; /* enum real_kind */
     uint32_t n;
     uint32_t key[REAL_STEPS_MAX];
     struct kv_op kv[REAL_STEPS_MAX];
@@ -284,9 +285,19 @@ struct real_client {
     uint64_t revision[REAL_KEYS_MAX]; /* last seen, for compare-and-set */
 };
 
-enum real_kind { REAL_SET, REAL_GET, REAL_GET_LEASE, REAL_GET_STALE, REAL_DELETE, REAL_SET_IF, REAL_BATCH,
+enum real_kind {
+    REAL_SET,
+    REAL_GET,
+    REAL_GET_LEASE,
+    REAL_GET_STALE,
+    REAL_DELETE,
+    REAL_SET_IF,
+    REAL_BATCH,
     /* in place of the others, if there are transactions: */
-    REAL_COUNT, REAL_TXN, REAL_KINDS };
+    REAL_COUNT,
+    REAL_TXN,
+    REAL_KINDS
+};
 
 struct real_world {
     uint64_t seed, now_us, sequence;
@@ -301,7 +312,7 @@ struct real_world {
     bool calm; /* all voters keep up, so no witness may be in use */
     uint64_t healed_us, old_order, longest_timeout_us;
     uint64_t longest_transfer_us; /* of a snapshot after healing, at its limited rate */
-    uint32_t minority; /* healed: nodes that stay down */
+    uint32_t minority;            /* healed: nodes that stay down */
     bool cut[SIM_NODES_MAX][SIM_NODES_MAX];
     struct real_path {
         uint32_t size_limit;       /* a larger body stalls the bulk connection; 0: none */
@@ -322,21 +333,21 @@ struct real_world {
     raft_term led; /* the highest term that has had a leader */
     raft_id vote_of[REAL_TERMS_MAX][SIM_NODES_MAX];
     raft_index committed, configured; /* the last entry, and the last configuration */
-    struct raft_position mark; /* the highest that a witness was sent */
+    struct raft_position mark;        /* the highest that a witness was sent */
     struct {
         uint64_t hash;
         raft_term term, committed_in;
-    } entry[REAL_LOG_MAX];          /* by index */
-    uint64_t digest[REAL_LOG_MAX];  /* of the state after each entry; 0: not seen yet */
-    uint64_t reported[REAL_LOG_MAX];    /* the state machine's own digest there */
-    uint64_t account[REAL_LOG_MAX];     /* a checksum of its account there */
-    raft_index acked_index;         /* highest index of an acknowledged write */
+    } entry[REAL_LOG_MAX];           /* by index */
+    uint64_t digest[REAL_LOG_MAX];   /* of the state after each entry; 0: not seen yet */
+    uint64_t reported[REAL_LOG_MAX]; /* the state machine's own digest there */
+    uint64_t account[REAL_LOG_MAX];  /* a checksum of its account there */
+    raft_index acked_index;          /* highest index of an acknowledged write */
     uint32_t n_acked;
     struct {
         uint64_t at_us;
         raft_index index;
-    } acked[REAL_LOG_MAX];          /* each time that it rose */
-    uint64_t acked_revision;        /* highest revision that a client has seen */
+    } acked[REAL_LOG_MAX];   /* each time that it rose */
+    uint64_t acked_revision; /* highest revision that a client has seen */
 };
 
 enum real_event {
@@ -368,7 +379,8 @@ void real_end(struct real_world *w);
 uint64_t real_local_ms(const struct real_node *m);
 /* Runs the node until it has nothing to do at this moment; then sends its messages. */
 void real_turn(struct real_world *w, uint32_t i);
-void real_body(struct real_world *w, uint32_t i, const struct envelope *envelope, struct blob *body);
+void real_body(struct real_world *w, uint32_t i, const struct envelope *envelope,
+               struct blob *body);
 void real_refusal(struct real_world *w, uint32_t i, raft_id by, const char *why);
 void real_unreachable(struct real_world *w, uint32_t i, raft_id peer, enum lane lane,
                       const struct blob *unsent);
@@ -383,7 +395,7 @@ bool real_may_wipe(const struct real_world *w, uint32_t i);
 /* The logs know it with the disk that it has lost. */
 bool real_lost_disk_is_recorded(const struct real_world *w, uint32_t i);
 bool real_is_up(const struct real_world *w, uint32_t i);
-int real_leader(const struct real_world *w); /* of the highest term; -1: none */
+int real_leader(const struct real_world *w);              /* of the highest term; -1: none */
 bool real_exists(const struct real_world *w, raft_id id); /* a reserved id may have no node */
 uint32_t real_slot(const struct real_world *w, raft_id id);
 
@@ -444,11 +456,14 @@ static inline bool real_is_witness(const struct real_world *w, uint32_t i)
     return w->options.witnesses >> i & 1;
 }
 void real_witness_options(struct real_world *w);
-bool real_has_mark(const struct real_node *m, raft_index index, raft_term term); /* or a later one */
-void real_witness_check_frame(struct real_world *w, const struct node *sender, const struct frame *frame);
+bool real_has_mark(const struct real_node *m, raft_index index,
+                   raft_term term); /* or a later one */
+void real_witness_check_frame(struct real_world *w, const struct node *sender,
+                              const struct frame *frame);
 /* Only nodes that are down or damaged have the entry of the highest mark. */
 bool real_waits_for_marked_entry(const struct real_world *w);
-void real_must_fail_over(struct real_world *w, uint64_t patience_us, void (*must_write)(struct real_world *));
+void real_must_fail_over(struct real_world *w, uint64_t patience_us,
+                         void (*must_write)(struct real_world *));
 
 /* ---- real_split.c */
 void real_split_begin(void);
@@ -493,7 +508,7 @@ void real_leases_begin(struct real_world *w);
 void real_leases_next(struct real_world *w);
 void real_leases_committed(struct real_world *w, const struct record *record);
 void real_leases_turn(struct real_world *w, const struct real_node *m);
-bool real_leases_remain(const struct real_world *w); /* granted, and not ended */
+bool real_leases_remain(const struct real_world *w);         /* granted, and not ended */
 uint64_t real_lease_promised_us(const struct real_world *w); /* of LEASE_TTL_MIN_MS */
 
 /* ---- real_space.c */

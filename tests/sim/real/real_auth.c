@@ -24,7 +24,7 @@ static const char *const keys[KEYS] = { "auth/0", "auth/1", "auth/2" }, PREFIX[]
 /* ---- the model */
 
 struct rights {
-    uint64_t id; /* of the token; 0: there is none, or it has expired */
+    uint64_t id;         /* of the token; 0: there is none, or it has expired */
     uint32_t generation; /* of its password */
     uint8_t read, write;
 };
@@ -65,7 +65,8 @@ static uint8_t implied(uint8_t bits)
 
 static uint8_t bit_of(const struct auth_permission *permission)
 {
-    return permission->scope == GRANT_PREFIX ? ALL_KEYS : (uint8_t)(1 << number_of(permission->key));
+    return permission->scope == GRANT_PREFIX ? ALL_KEYS
+                                             : (uint8_t)(1 << number_of(permission->key));
 }
 
 static struct rights rights_of(uint32_t i)
@@ -195,7 +196,8 @@ static enum err authorize(const struct command *command)
     struct rights rights = rights_of(i);
     if (rights.id != command->as || rights.generation != command->generation)
         return ERR_UNAUTHENTICATED;
-    for (uint32_t k = 0; k < command->n; k++) { /* of a transaction everything counts, whatever is applied */
+    for (uint32_t k = 0; k < command->n;
+         k++) { /* of a transaction everything counts, whatever is applied */
         const struct kv_op *op = &command->ops[k];
         if (op->type == KV_SKIP)
             continue;
@@ -253,7 +255,7 @@ struct ask {
     struct op op;
     uint32_t node;
     uint32_t boot_id;
-    uint8_t bits;      /* of reads: what it needs */
+    uint8_t bits; /* of reads: what it needs */
 };
 
 static void check_write(struct real_world *w, const struct ask *ask)
@@ -264,8 +266,8 @@ static void check_write(struct real_world *w, const struct ask *ask)
     enum err wanted = model.after[result->index].err;
     if (real_store_refused(result->index))
         wanted = ERR_NO_SPACE;
-    MUST(result->err == wanted, "I18: entry %" PRIu64 " answers %s at n%u, by the roles it is %s", result->index,
-         err_name(result->err), ask->node + 1, err_name(wanted));
+    MUST(result->err == wanted, "I18: entry %" PRIu64 " answers %s at n%u, by the roles it is %s",
+         result->index, err_name(result->err), ask->node + 1, err_name(wanted));
     if (ask->op.credential.kind != CREDENTIAL_TOKEN)
         return;
     w->coverage[REAL_TOKEN_WRITES] += wanted == OK;
@@ -278,8 +280,9 @@ static bool has_old_password(const struct op *op, const struct rights *rights)
 {
     static struct kv_op ops[PROGRAM_OPS_MAX];
     struct command command;
-    return op->type == OP_WRITE && command_decode(blob_slice(op->write.command), ops, &command) == OK &&
-           command.as != 0 && command.generation != rights->generation;
+    return op->type == OP_WRITE &&
+           command_decode(blob_slice(op->write.command), ops, &command) == OK && command.as != 0 &&
+           command.generation != rights->generation;
 }
 
 /* By the state that was read. */
@@ -294,8 +297,8 @@ static void check_read(struct real_world *w, const struct ask *ask)
         wanted = ERR_UNAUTHENTICATED;
     else if ((rights->read & ask->bits) == 0)
         wanted = ERR_FORBIDDEN;
-    MUST(err == wanted, "I18: a read at entry %" PRIu64 " answers %s at n%u, by the roles it is %s", applied,
-         err_name(err), ask->node + 1, err_name(wanted));
+    MUST(err == wanted, "I18: a read at entry %" PRIu64 " answers %s at n%u, by the roles it is %s",
+         applied, err_name(err), ask->node + 1, err_name(wanted));
     w->coverage[err == OK ? REAL_TOKEN_READS : REAL_REFUSED_READS]++;
 }
 
@@ -320,9 +323,13 @@ static struct ask *ask_new(struct real_world *w, uint32_t node, enum op_type typ
     struct ask *ask = memory_new(sizeof *ask);
     ask->node = node;
     ask->boot_id = w->node[node].boot_id;
-    ask->op = (struct op){ .type = type, .done = done, .user = ask, .credential.kind = CREDENTIAL_ROOT,
+    ask->op = (struct op){ .type = type,
+                           .done = done,
+                           .user = ask,
+                           .credential.kind = CREDENTIAL_ROOT,
                            .read.max_stale_ms = UINT64_MAX,
-                           .deadline_ms = real_local_ms(&w->node[node]) + sim_between(&w->random, 50, 2000) };
+                           .deadline_ms =
+                               real_local_ms(&w->node[node]) + sim_between(&w->random, 50, 2000) };
     return ask;
 }
 
@@ -366,7 +373,9 @@ static struct blob *draw_token(struct sim_random *r, uint64_t now_ms)
 {
     char name[] = { 't', (char)('0' + sim_below(r, TOKENS)), '\0' };
     char role[] = { 'r', (char)('0' + sim_below(r, ROLES)), '\0' };
-    struct auth_token token = { .name = slice_text(name), .n_roles = 1, .roles = { slice_text(role) } };
+    struct auth_token token = { .name = slice_text(name),
+                                .n_roles = 1,
+                                .roles = { slice_text(role) } };
     model.last_id += TOKENS;
     token.id = model.last_id + number_of(token.name);
     memset(token.digest, 7, sizeof token.digest);
@@ -414,7 +423,8 @@ static struct credential draw_credential(struct sim_random *r)
 static struct blob *draw_txn(struct sim_random *r)
 {
     struct kv_op ops[] = { { .type = KV_GUARD, .aspect = ASPECT_VERSION, .relation = RELATION_LTE },
-                           { .type = KV_SET, .value = slice_text("value") }, { .type = KV_GET } };
+                           { .type = KV_SET, .value = slice_text("value") },
+                           { .type = KV_GET } };
     ops[0].number = sim_below(r, 4);
     for (int i = 0; i < 3; i++)
         ops[i].key = slice_text(keys[sim_below(r, KEYS)]);
@@ -466,7 +476,7 @@ static void plan_next(struct real_world *w)
 void real_auth_begin(struct real_world *w)
 {
     memset(&model, 0, offsetof(struct model, after));
-    model.last_id = TOKENS; /* 0 is no id */
+    model.last_id = TOKENS;             /* 0 is no id */
     w->options.auth = w->seed % 3 == 1; /* not drawn: the other runs stay what they were */
     w->coverage[REAL_AUTH_RUNS] += w->options.auth;
     if (w->options.auth)

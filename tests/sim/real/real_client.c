@@ -35,13 +35,17 @@ void real_clients_end(struct real_world *w)
 static void steps_of(const struct real_op *op, struct linear_step *steps)
 {
     const struct real_world *w = real_world();
-    static const enum linear_kind kinds[] = { [KV_SET] = LINEAR_SET, [KV_DELETE] = LINEAR_DELETE,
-                                              [KV_GET] = LINEAR_GET, [KV_ADD] = LINEAR_ADD,
+    static const enum linear_kind kinds[] = { [KV_SET] = LINEAR_SET,
+                                              [KV_DELETE] = LINEAR_DELETE,
+                                              [KV_GET] = LINEAR_GET,
+                                              [KV_ADD] = LINEAR_ADD,
                                               [KV_GUARD] = LINEAR_COMPARE };
     for (uint32_t i = 0; i < op->n; i++) {
         const struct kv_op *kv = &op->kv[i];
-        steps[i] = (struct linear_step){ .kind = kinds[kv->type], .key = w->key[op->key[i]],
-                                         .expected = kv->revision, .revision = LINEAR_NOT_KNOWN,
+        steps[i] = (struct linear_step){ .kind = kinds[kv->type],
+                                         .key = w->key[op->key[i]],
+                                         .expected = kv->revision,
+                                         .revision = LINEAR_NOT_KNOWN,
                                          .version = LINEAR_NOT_KNOWN };
         if (kv->type == KV_SET)
             steps[i].value = op->value[i];
@@ -61,12 +65,16 @@ static void steps_of(const struct real_op *op, struct linear_step *steps)
 }
 
 static void record_op(struct real_op *op, enum linear_outcome outcome, struct linear_step *steps,
-                       const struct command_result *result)
+                      const struct command_result *result)
 {
     struct real_world *w = real_world();
     static const char *const names[] = { "ok", "failed", "condition", "unknown" };
-    struct linear_op entry = { .process = op->client, .call = op->call, .end = ++w->sequence,
-                               .outcome = outcome, .n = op->n, .steps = steps,
+    struct linear_op entry = { .process = op->client,
+                               .call = op->call,
+                               .end = ++w->sequence,
+                               .outcome = outcome,
+                               .n = op->n,
+                               .steps = steps,
                                .failed_revision = LINEAR_NOT_KNOWN };
     if (op->kind == REAL_TXN) {
         entry.n_if = entry.n_else = 1;
@@ -97,7 +105,8 @@ static void next_soon(struct real_world *w, uint32_t client)
 {
     uint32_t think = w->healed ? 20000 : w->options.think_us;
     w->client[client].current = NULL;
-    sim_heap_add(&w->heap, w->now_us + 1 + sim_below(&w->random, 2 * think), REAL_CLIENT, client, 0, 0);
+    sim_heap_add(&w->heap, w->now_us + 1 + sim_below(&w->random, 2 * think), REAL_CLIENT, client, 0,
+                 0);
 }
 
 static const char *text_of(struct slice value, char text[32])
@@ -112,8 +121,8 @@ enum err real_get(struct statemachine *sm, struct linear_step *step, char text[3
 {
     struct kv_item item;
     struct blob *buffer;
-    enum err err = statemachine_get(sm, kv_view_at(statemachine_revision(sm)), slice_text(step->key),
-                                    SIZE_MAX, &item, &buffer);
+    enum err err = statemachine_get(sm, kv_view_at(statemachine_revision(sm)),
+                                    slice_text(step->key), SIZE_MAX, &item, &buffer);
     if (err == OK) {
         step->value = text_of(item.value, text);
         step->revision = item.revision;
@@ -124,13 +133,14 @@ enum err real_get(struct statemachine *sm, struct linear_step *step, char text[3
 }
 
 static void record_results(struct real_op *op, const struct command_result *result,
-                         struct linear_step *steps, char text[REAL_STEPS_MAX][32])
+                           struct linear_step *steps, char text[REAL_STEPS_MAX][32])
 {
     struct real_client *client = &real_world()->client[op->client];
     bool txn = op->kind == REAL_TXN; /* a comparison, and an operation in each branch */
     uint32_t first = !txn ? 0 : result->otherwise ? 2 : 1, n = txn ? 1 : op->n;
     MUST(result->n == op->n + txn, "a result has %u parts, the request %u", result->n, op->n);
-    MUST(!txn || result->results[result->otherwise ? 1 : 3].type == KV_SKIP, "both branches are applied");
+    MUST(!txn || result->results[result->otherwise ? 1 : 3].type == KV_SKIP,
+         "both branches are applied");
     for (uint32_t i = first; i < first + n; i++) {
         const struct kv_result *r = &result->results[i + (txn && i == 2)]; /* after the KV_SKIP */
         struct kv_item item = { .value = r->value, .revision = r->revision, .version = r->version };
@@ -153,9 +163,10 @@ static void record_results(struct real_op *op, const struct command_result *resu
 
 static void count_write(struct real_world *w, const struct real_op *op, bool applied)
 {
-    static const enum real_counter good[REAL_KINDS] = { [REAL_SET] = REAL_SETS, [REAL_DELETE] = REAL_DELETES,
-                                                     [REAL_SET_IF] = REAL_CAS, [REAL_BATCH] = REAL_BATCHES,
-                                                     [REAL_COUNT] = REAL_COUNTS, [REAL_TXN] = REAL_TXNS };
+    static const enum real_counter good[REAL_KINDS] = {
+        [REAL_SET] = REAL_SETS,      [REAL_DELETE] = REAL_DELETES, [REAL_SET_IF] = REAL_CAS,
+        [REAL_BATCH] = REAL_BATCHES, [REAL_COUNT] = REAL_COUNTS,   [REAL_TXN] = REAL_TXNS
+    };
     if (applied)
         w->coverage[good[op->kind]]++;
     else
@@ -265,9 +276,11 @@ static void fill_step(struct real_world *w, struct real_op *op, uint32_t i, enum
     op->kv[i] = (struct kv_op){ .type = type, .key = slice_text(w->key[op->key[i]]) };
     bool counts = w->options.txns && op->key[i] == 0;
     if (type == KV_SET) {
-        snprintf(op->value[i], sizeof op->value[i], "%u.%" PRIu64, op->client, ++client->next_value);
+        snprintf(op->value[i], sizeof op->value[i], "%u.%" PRIu64, op->client,
+                 ++client->next_value);
         if (counts) /* where adding on would wrap */
-            snprintf(op->value[i], sizeof op->value[i], "%" PRId64, INT64_MAX - sim_below(&w->random, 20));
+            snprintf(op->value[i], sizeof op->value[i], "%" PRId64,
+                     INT64_MAX - sim_below(&w->random, 20));
         op->kv[i].value = slice_text(op->value[i]);
     }
     if (!condition)
@@ -280,7 +293,8 @@ static void fill_step(struct real_world *w, struct real_op *op, uint32_t i, enum
 static void fill_count(struct real_world *w, struct real_op *op, uint32_t i)
 {
     op->key[i] = 0;
-    op->kv[i] = (struct kv_op){ .type = KV_ADD, .key = slice_text(w->key[0]),
+    op->kv[i] = (struct kv_op){ .type = KV_ADD,
+                                .key = slice_text(w->key[0]),
                                 .number = sim_below(&w->random, 12) - (uint64_t)1 };
 }
 
@@ -288,7 +302,9 @@ static void fill_comparison(struct real_world *w, struct real_op *op)
 {
     bool exists = sim_below(&w->random, 2) == 0;
     op->key[0] = sim_below(&w->random, w->options.keys);
-    op->kv[0] = (struct kv_op){ .type = KV_GUARD, .key = slice_text(w->key[op->key[0]]), .relation = RELATION_EQ,
+    op->kv[0] = (struct kv_op){ .type = KV_GUARD,
+                                .key = slice_text(w->key[op->key[0]]),
+                                .relation = RELATION_EQ,
                                 .aspect = exists ? ASPECT_EXISTS : ASPECT_VERSION,
                                 .number = sim_below(&w->random, exists ? 2 : 5) };
 }
@@ -338,8 +354,10 @@ static bool is_read(const struct real_op *op)
 static void prepare(struct real_world *w, struct real_op *op, uint32_t node, uint32_t timeout_ms)
 {
     static const enum consistency consistencies[REAL_KINDS] = {
-        [REAL_GET] = CONSISTENCY_LINEARIZABLE, [REAL_GET_LEASE] = CONSISTENCY_LEASE,
-        [REAL_GET_STALE] = CONSISTENCY_STALE };
+        [REAL_GET] = CONSISTENCY_LINEARIZABLE,
+        [REAL_GET_LEASE] = CONSISTENCY_LEASE,
+        [REAL_GET_STALE] = CONSISTENCY_STALE
+    };
     op->node = node;
     op->boot_id = w->node[node].boot_id;
     op->call = ++w->sequence;
@@ -348,8 +366,10 @@ static void prepare(struct real_world *w, struct real_op *op, uint32_t node, uin
     op->floor_revision = w->acked_revision;
     op->op = (struct op){ .type = is_read(op) ? OP_BARRIER : OP_WRITE,
                           .deadline_ms = real_local_ms(&w->node[node]) + timeout_ms,
-                          .read.consistency = consistencies[op->kind], .read.max_stale_ms = UINT64_MAX,
-                          .done = done, .user = op };
+                          .read.consistency = consistencies[op->kind],
+                          .read.max_stale_ms = UINT64_MAX,
+                          .done = done,
+                          .user = op };
     if (op->kind == REAL_GET_STALE && sim_below(&w->random, 2) == 0)
         op->op.read.max_stale_ms = sim_below(&w->random, 500);
     if (is_read(op))
@@ -370,8 +390,8 @@ static uint32_t pick_node(struct real_world *w)
 
 static void ask(struct real_world *w, struct real_op *op)
 {
-    static const char *const names[] = { "set", "get", "lease-get", "stale-get", "delete", "set-if", "batch",
-                                         "add", "txn" };
+    static const char *const names[] = { "set",    "get",   "lease-get", "stale-get", "delete",
+                                         "set-if", "batch", "add",       "txn" };
     uint32_t node = pick_node(w), client = op->client;
     if (!real_is_up(w, node)) { /* nobody listens: certainly not applied */
         op_free(op);
@@ -447,7 +467,8 @@ void real_client_gives_up(struct real_world *w, uint32_t client, uint64_t call)
     if (op == NULL || (uint32_t)op->call != (uint32_t)call || op->call == 0)
         return;
     MUST(w->node[op->node].paused,
-         "I13: n%u has not answered op %" PRIu64 " long after its deadline", op->node + 1, op->call);
+         "I13: n%u has not answered op %" PRIu64 " long after its deadline", op->node + 1,
+         op->call);
     w->coverage[REAL_GIVEN_UP]++;
     leave(w, client);
 }
@@ -492,24 +513,30 @@ bool real_write_one(struct real_world *w, uint32_t node, bool *flag)
     struct last_write *last = memory_new(sizeof *last);
     last->done = flag;
     uint64_t timeout_ms = max_u64(1000, node_request_timeout_ms(w->node[node].node));
-    last->op = (struct op){ .type = OP_WRITE, .deadline_ms = real_local_ms(&w->node[node]) + timeout_ms,
-                            .write.command = command_encode_program(&kv, 1), .done = last_done,
+    last->op = (struct op){ .type = OP_WRITE,
+                            .deadline_ms = real_local_ms(&w->node[node]) + timeout_ms,
+                            .write.command = command_encode_program(&kv, 1),
+                            .done = last_done,
                             .user = last };
     node_submit(w->node[node].node, &last->op);
     real_turn(w, node);
     return true;
 }
 
-/* What the cluster holds in the end belongs to the history: no acknowledged write is missing (I7). */
+/* What the cluster holds in the end belongs to the history: no acknowledged write is missing (I7).
+ */
 void real_clients_read_all(struct real_world *w)
 {
     uint32_t i = 0;
-    while (!real_is_up(w, i) || w->node[i].corrupted || !real_is_member(w, i) || w->node[i].applied != w->committed)
+    while (!real_is_up(w, i) || w->node[i].corrupted || !real_is_member(w, i) ||
+           w->node[i].applied != w->committed)
         i++;
     struct statemachine *sm = w->node[i].node->sm;
     for (uint32_t key = 0; key < w->options.keys; key++) {
         char text[32] = "";
-        struct linear_step step = { .kind = LINEAR_GET, .key = w->key[key], .revision = LINEAR_NOT_KNOWN,
+        struct linear_step step = { .kind = LINEAR_GET,
+                                    .key = w->key[key],
+                                    .revision = LINEAR_NOT_KNOWN,
                                     .version = LINEAR_NOT_KNOWN };
         struct linear_op op = { .process = 99, .call = ++w->sequence, .n = 1, .steps = &step };
         op.end = ++w->sequence;

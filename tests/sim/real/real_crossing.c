@@ -21,8 +21,8 @@ enum {
     LARGE_BYTES = 40000, /* more than the small pages that may be in flight */
     SIZE_LIMIT = 1400,
     RESUME_MS = 10000, /* after links have begun to drop larger bodies */
-    RARE_MS = 30000,     /* between the writes of a quiet cluster */
-    DEGRADED_MS = 200,   /* such a write is a symptom, but no stall */
+    RARE_MS = 30000,   /* between the writes of a quiet cluster */
+    DEGRADED_MS = 200, /* such a write is a symptom, but no stall */
     LEASE = 1,
     ALL_QUEUES = 7,
     SNAPSHOT_QUEUE = 4,
@@ -445,7 +445,8 @@ static bool is_blocked(uint32_t i)
 /* The leader needs no link with entries: it is alone, or a witness is enough. */
 static bool commits_alone(void)
 {
-    return has_majority_without(first_voters(), the.faulty | ~(set_of(LEADER) | the.shape->witnesses));
+    return has_majority_without(first_voters(),
+                                the.faulty | ~(set_of(LEADER) | the.shape->witnesses));
 }
 
 static bool others_could_commit(void)
@@ -464,14 +465,16 @@ static void limit_leader(void)
         EXPECT(is_blocked(0), "the leader is not ready");
         return;
     }
-    AWAIT(commits_alone() ? put_large() : successor_leads(), RESUME_MS, put_large(), "writes resume");
+    AWAIT(commits_alone() ? put_large() : successor_leads(), RESUME_MS, put_large(),
+          "writes resume");
     while (++term <= w->led)
         EXPECT(w->leader_of[term] != id_of(LEADER), "it leaves the election to the others");
     w->node[0].node->config.leader_priority = UINT8_MAX;
     for (uint64_t end_us = w->now_us + 1000 * STALL_MS; w->now_us < end_us; pass(1000))
         must_write();
     EXPECT(commits_alone() == (real_leader(w) == 0), "the leader changes only if that helps");
-    EXPECT(commits_alone() || (is_blocked(0) && verdict_on(0) == HEALTH_BEHIND), "the old leader is not ready");
+    EXPECT(commits_alone() || (is_blocked(0) && verdict_on(0) == HEALTH_BEHIND),
+           "the old leader is not ready");
     EXPECT(put_large(), "large writes continue");
 }
 
@@ -490,11 +493,13 @@ static void limit_followers(void)
 static void limit_all(void)
 {
     limit_size(~0u, ~0u);
-    for (uint64_t end_us = w->now_us + 1000 * RESUME_MS * the.shape->voters; w->now_us < end_us; pass(2000))
+    for (uint64_t end_us = w->now_us + 1000 * RESUME_MS * the.shape->voters; w->now_us < end_us;
+         pass(2000))
         put_large();
     raft_term term = w->led;
     pass(STALL_MS);
-    EXPECT(call((struct op){ .type = OP_BARRIER }, 200) == OK && w->led == term, "a leader stays and serves reads");
+    EXPECT(call((struct op){ .type = OP_BARRIER }, 200) == OK && w->led == term,
+           "a leader stays and serves reads");
 }
 
 /* The others look better, but the witness refuses them. */
@@ -518,14 +523,16 @@ static void limit_leader_and_cut_witness(void)
 static void fail_over(bool is_measured)
 {
     uint32_t lost = set_of(LEADER), slow_ms = the.action->slow_ms;
-    for (uint32_t i = the.shape->voters - 1; has_majority_without(first_voters(), lost | BIT(i)); i--) {
+    for (uint32_t i = the.shape->voters - 1; has_majority_without(first_voters(), lost | BIT(i));
+         i--) {
         crash(i);
         lost |= BIT(i);
     }
     w->node[the.node[VICTIM]].slow_us = 1000 * slow_ms;
     if (is_measured)
         put("k", 1);
-    pass(is_measured && (set_of(VICTIM) & the.shape->witnesses) ? RAFT_MARK_SAVE_MS + PROMPT_MS : PROMPT_MS);
+    pass(is_measured && (set_of(VICTIM) & the.shape->witnesses) ? RAFT_MARK_SAVE_MS + PROMPT_MS
+                                                                : PROMPT_MS);
     raft_term term = w->node[0].node->term;
     uint64_t since_us = w->now_us;
     w->node[0].paused = true;
@@ -533,7 +540,8 @@ static void fail_over(bool is_measured)
     EXPECT(!is_measured || raft_commit_timeout(w->node[real_leader(w)].node->raft) > 2 * slow_ms,
            "the timeouts cover the slow disk");
     struct kv_op kv = { .type = KV_SET, .key = slice_text("k") };
-    EXPECT(call((struct op){ .type = OP_WRITE, .write.command = command_encode_program(&kv, 1) }, STALL_MS) == OK,
+    EXPECT(call((struct op){ .type = OP_WRITE, .write.command = command_encode_program(&kv, 1) },
+                STALL_MS) == OK,
            "writes resume");
     bool has_rivals = __builtin_popcount(first_voters() & ~lost & ~the.shape->witnesses) > 1;
     uint64_t terms = w->node[real_leader(w)].node->term - term;
@@ -577,7 +585,7 @@ static void harm_preferred_leader(void)
     a->inject(the.node[VICTIM]);
     AWAIT(real_leader(w) >= 0 && real_leader(w) != victim, STALL_MS, put("k", a->write_bytes),
           "the preferred node yields");
-    pass(PROMPT_MS); /* priority 0 hands over once more */
+    pass(PROMPT_MS);             /* priority 0 hands over once more */
     a->inject(the.node[VICTIM]); /* the large write has used up the rest of its space */
     const struct node *successor = w->node[real_leader(w)].node;
     raft_term term = successor->term;
@@ -587,7 +595,8 @@ static void harm_preferred_leader(void)
         put("k", 1);
     }
     recover(the.node[VICTIM]);
-    AWAIT(real_leader(w) == victim, RARE_MS, pass(100), "it takes over again without a client's write");
+    AWAIT(real_leader(w) == victim, RARE_MS, pass(100),
+          "it takes over again without a client's write");
 }
 
 /* ---- the cases */
@@ -640,12 +649,18 @@ static const struct action ACTIONS[] = {
     { "large bodies from the leader vanish", limit_leader, .limits_size = true },
     { "large bodies to the leader vanish", limit_followers, .limits_size = true },
     { "all large bodies vanish", limit_all, .limits_size = true },
-    { "large bodies vanish, and the witness is cut off", limit_leader_and_cut_witness, .limits_size = true },
-    { "it is slow, and the leader hangs", fail_over_measured, .harms_victim = true, .slow_ms = 700 },
-    { "it turns slow, and the leader hangs", fail_over_by_surprise, .harms_victim = true, .slow_ms = 450 },
-    { "it is preferred, and stalls", harm_preferred_leader, .inject = slow_down, .harms_victim = true, .slow_ms = 2400 },
-    { "it is preferred, and degraded", harm_preferred_leader, .inject = slow_down, .harms_victim = true, .slow_ms = DEGRADED_MS },
-    { "it is preferred, and nearly full", harm_preferred_leader, .inject = nearly_fill, LARGE_BYTES, .harms_victim = true },
+    { "large bodies vanish, and the witness is cut off", limit_leader_and_cut_witness,
+      .limits_size = true },
+    { "it is slow, and the leader hangs", fail_over_measured, .harms_victim = true,
+      .slow_ms = 700 },
+    { "it turns slow, and the leader hangs", fail_over_by_surprise, .harms_victim = true,
+      .slow_ms = 450 },
+    { "it is preferred, and stalls", harm_preferred_leader, .inject = slow_down,
+      .harms_victim = true, .slow_ms = 2400 },
+    { "it is preferred, and degraded", harm_preferred_leader, .inject = slow_down,
+      .harms_victim = true, .slow_ms = DEGRADED_MS },
+    { "it is preferred, and nearly full", harm_preferred_leader, .inject = nearly_fill, LARGE_BYTES,
+      .harms_victim = true },
 };
 
 const uint32_t real_crossing_cases = COUNT(SHAPES) * COUNT(FAULTS) * COUNT(ACTIONS);
@@ -672,10 +687,11 @@ static bool is_possible(void)
     if (the.action->run == limit_leader_and_cut_witness)
         return the.shape->witnesses != 0 && the.shape->voters == 3 && the.fault->inject == NULL;
     if (the.action->limits_size && the.fault->inject != NULL &&
-        (the.action->run != limit_leader || (the.fault->verdict != HEALTH_HUNG && the.fault->inject != crash)))
+        (the.action->run != limit_leader ||
+         (the.fault->verdict != HEALTH_HUNG && the.fault->inject != crash)))
         return false;
     if (the.action->slow_ms == DEGRADED_MS && the.shape->witnesses != 0 && the.shape->voters == 3)
-        return false; /* no majority has faster disks to compare with */
+        return false;             /* no majority has faster disks to compare with */
     if (the.action->harms_victim) /* a witness cannot be preferred */
         return the.fault->inject == NULL && (set_of(VICTIM) & first_voters()) &&
                (the.action->inject == NULL || !(set_of(VICTIM) & the.shape->witnesses));
@@ -703,7 +719,8 @@ static void start_nodes(void)
         .log_keep = 2,
         .snapshot_chunk = 16 * 1024,
         .state_page_bytes = 32,
-        .degraded_after_ms = the.action->inject == skew_clock || the.action->slow_ms == DEGRADED_MS ? 2000 : 0,
+        .degraded_after_ms =
+            the.action->inject == skew_clock || the.action->slow_ms == DEGRADED_MS ? 2000 : 0,
     };
     w->healed = true;
     w->machine = machine_draw(w->seed, true);

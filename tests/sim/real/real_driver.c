@@ -52,7 +52,8 @@ static void storage_wake(void *arg)
 static void on_refused(void *arg, const char *why)
 {
     struct real_node *m = arg;
-    MUST(m->replaced, "n%u is refused by its cluster though nothing is wrong with it: %s", m->self + 1, why);
+    MUST(m->replaced, "n%u is refused by its cluster though nothing is wrong with it: %s",
+         m->self + 1, why);
     m->refused = m->gone = true;
 }
 
@@ -80,9 +81,10 @@ static void on_damaged(void *arg, enum err err)
 static void died(struct real_world *w, uint32_t i, const struct sim_catch *end)
 {
     struct real_node *m = &w->node[i];
-    TRACE("%10" PRIu64 "  n%u ends with status %d: %s", w->now_us, i + 1, end->status, end->sentence);
-    MUST(end->status == EXIT_STATUS_CORRUPT && m->corrupted, "n%u panics without need, status %d: %s", i + 1,
-         end->status, end->sentence);
+    TRACE("%10" PRIu64 "  n%u ends with status %d: %s", w->now_us, i + 1, end->status,
+          end->sentence);
+    MUST(end->status == EXIT_STATUS_CORRUPT && m->corrupted,
+         "n%u panics without need, status %d: %s", i + 1, end->status, end->sentence);
     w->coverage[REAL_CORRUPT_EXITS]++;
     real_crash(w, i, 0, 0);
     m->gone = !real_repair_restarts(w, i);
@@ -131,8 +133,9 @@ static void disk_start(struct real_world *w, uint32_t i)
                               : memory_disk_unwritten(m->disk, queue == 1);
         if (m->writing[queue] || n == 0 || (m->held_queues >> queue & 1))
             continue;
-        uint32_t most = queue == 0 ? w->options.log_us
-                        : queue == 1 ? w->options.state_us : w->options.state_us / 8;
+        uint32_t most = queue == 0   ? w->options.log_us
+                        : queue == 1 ? w->options.state_us
+                                     : w->options.state_us / 8;
         uint64_t at = w->now_us + sim_between(&w->random, 20, 20 + (w->healed ? 3000 : most));
         /* Most steps of a snapshot transfer flush nothing. */
         at += machine_write_us(&w->machine) / (queue == 2 ? 8 : 1);
@@ -190,8 +193,10 @@ static void take_body(struct real_world *w, struct real_node *m, void *arg)
 {
     struct body *body = arg;
     (void)w;
-    struct slice frames = slice_of(body->bytes->data + ENVELOPE_SIZE, body->bytes->size - ENVELOPE_SIZE);
-    body->verdict = m->events.on_body(m->events.arg, body->envelope, body->bytes, frames, body->why);
+    struct slice frames =
+        slice_of(body->bytes->data + ENVELOPE_SIZE, body->bytes->size - ENVELOPE_SIZE);
+    body->verdict =
+        m->events.on_body(m->events.arg, body->envelope, body->bytes, frames, body->why);
 }
 
 struct refusal {
@@ -212,7 +217,8 @@ void real_refusal(struct real_world *w, uint32_t i, raft_id by, const char *why)
     real_turn(w, i);
 }
 
-void real_body(struct real_world *w, uint32_t i, const struct envelope *envelope, struct blob *bytes)
+void real_body(struct real_world *w, uint32_t i, const struct envelope *envelope,
+               struct blob *bytes)
 {
     struct body body = { envelope, bytes, VERDICT_LATER, "" };
     uint32_t from = real_slot(w, envelope->from);
@@ -220,7 +226,8 @@ void real_body(struct real_world *w, uint32_t i, const struct envelope *envelope
     real_turn(w, i);
     real_versions_refusal(body.why);
     /* A late message from a lost disk: the refusal reaches no node. */
-    bool gone = memcmp(envelope->incarnation, w->node[from].identity.incarnation, INCARNATION_SIZE) != 0;
+    bool gone =
+        memcmp(envelope->incarnation, w->node[from].identity.incarnation, INCARNATION_SIZE) != 0;
     if (body.verdict != VERDICT_REFUSED || gone || !real_is_up(w, from) || w->node[from].paused)
         return;
     real_refusal(w, from, w->peers[i].id, body.why);
@@ -235,7 +242,8 @@ struct loss {
 static void report_unsent(struct real_node *m, const struct loss *loss)
 {
     static struct frame_scratch scratch;
-    struct slice rest = slice_of(loss->unsent->data + ENVELOPE_SIZE, loss->unsent->size - ENVELOPE_SIZE);
+    struct slice rest =
+        slice_of(loss->unsent->data + ENVELOPE_SIZE, loss->unsent->size - ENVELOPE_SIZE);
     struct slice before = rest;
     struct frame frame;
     while (frame_decode(&rest, &scratch, &frame) == OK) {
@@ -291,7 +299,8 @@ void real_disk_done(struct real_world *w, uint32_t i, uint32_t queue)
         memory_disk_write(m->disk, queue == 1);
     /* a writer that is free takes all that is queued, as one write */
     bool takes_all = machine_slowness(&w->machine) > 1 || m->slow_us > 0;
-    while (queue < 2 && (takes_all || sim_below(&w->random, 2) == 0) && memory_disk_write(m->disk, queue == 1))
+    while (queue < 2 && (takes_all || sim_below(&w->random, 2) == 0) &&
+           memory_disk_write(m->disk, queue == 1))
         ;
     real_check_stored(w, i);
     real_turn(w, i);
@@ -304,7 +313,8 @@ void real_disk_done(struct real_world *w, uint32_t i, uint32_t queue)
 static struct node_config config_of(struct real_world *w, uint32_t i)
 {
     const struct real_options *o = &w->options;
-    uint32_t times = sim_between(&w->random, 1, o->timeouts); /* as when the flag is being changed */
+    uint32_t times =
+        sim_between(&w->random, 1, o->timeouts); /* as when the flag is being changed */
     struct node_config config = { .identity = w->node[i].identity,
                                   .n_members = o->first,
                                   .leader_priority = w->node[i].priority,
@@ -341,11 +351,17 @@ static void create_node(struct real_world *w, struct real_node *m, void *arg)
 {
     struct startup *startup = arg;
     (void)w;
-    struct node_host host = { .now_ms = now_ms, .now_us = now_us, .wall_ms = wall_ms, .wake = wake,
-                              .refused = on_refused, .removed = on_removed, .damaged = on_damaged,
-                              .fenced = on_fenced, .arg = m };
-    startup->err = node_new(&startup->config, &host, m->log, m->state, m->snapshots, &m->network, &m->node,
-                          startup->message);
+    struct node_host host = { .now_ms = now_ms,
+                              .now_us = now_us,
+                              .wall_ms = wall_ms,
+                              .wake = wake,
+                              .refused = on_refused,
+                              .removed = on_removed,
+                              .damaged = on_damaged,
+                              .fenced = on_fenced,
+                              .arg = m };
+    startup->err = node_new(&startup->config, &host, m->log, m->state, m->snapshots, &m->network,
+                            &m->node, startup->message);
 }
 
 void real_restart(struct real_world *w, uint32_t i)
@@ -353,7 +369,8 @@ void real_restart(struct real_world *w, uint32_t i)
     struct real_node *m = &w->node[i];
     if (real_is_up(w, i) || m->removed)
         return;
-    struct storage_options storage = { .wake = storage_wake, .wake_arg = m,
+    struct storage_options storage = { .wake = storage_wake,
+                                       .wake_arg = m,
                                        .log_map_bytes = w->machine.disk_bytes / 2,
                                        .state_map_bytes = w->machine.disk_bytes / 2 };
     real_repair_start(w, i);
@@ -365,14 +382,15 @@ void real_restart(struct real_world *w, uint32_t i)
     memory_disk_identity(m->disk, &m->identity);
     static struct startup startup;
     startup = (struct startup){ .config = config_of(w, i) };
-    TRACE("%10" PRIu64 "  n%u starts term=%" PRIu64 " last=%" PRIu64, w->now_us, i + 1, m->disk->term,
-          m->disk->log.last);
+    TRACE("%10" PRIu64 "  n%u starts term=%" PRIu64 " last=%" PRIu64, w->now_us, i + 1,
+          m->disk->term, m->disk->log.last);
     raft_index last = m->disk->log.last;
     guarded(w, i, &(struct call){ create_node, &startup });
     MUST(m->disk->log.last == last, "I15: n%u starts and truncates its log", i + 1);
     if (m->node == NULL) {
         TRACE("%10" PRIu64 "  n%u cannot start: %s", w->now_us, i + 1, startup.message);
-        MUST(startup.err == ERR_CORRUPT && m->corrupted, "n%u cannot start: %s", i + 1, startup.message);
+        MUST(startup.err == ERR_CORRUPT && m->corrupted, "n%u cannot start: %s", i + 1,
+             startup.message);
         w->coverage[REAL_CORRUPT_EXITS]++;
         memory_disk_crash(m->disk, 0, 0);
         m->gone = m->disk->damaged || !real_repair_restarts(w, i); /* damaged: it knows no peer */
@@ -389,9 +407,10 @@ void real_crash(struct real_world *w, uint32_t i, size_t kept_log, size_t kept_s
     struct real_node *m = &w->node[i];
     if (!real_is_up(w, i))
         return;
-    size_t log = memory_disk_unwritten(m->disk, false), state = memory_disk_unwritten(m->disk, true);
-    TRACE("%10" PRIu64 "  n%u crashes; of %zu log and %zu state writes %zu and %zu are kept", w->now_us,
-          i + 1, log, state, kept_log, kept_state);
+    size_t log = memory_disk_unwritten(m->disk, false),
+           state = memory_disk_unwritten(m->disk, true);
+    TRACE("%10" PRIu64 "  n%u crashes; of %zu log and %zu state writes %zu and %zu are kept",
+          w->now_us, i + 1, log, state, kept_log, kept_state);
     w->coverage[REAL_CRASHES]++;
     w->coverage[REAL_CRASHES_LOST_LOG] += log > kept_log;
     w->coverage[REAL_CRASHES_LOST_STATE] += state > kept_state;
@@ -458,7 +477,8 @@ bool real_may_wipe(const struct real_world *w, uint32_t i)
 
 bool real_lost_disk_is_recorded(const struct real_world *w, uint32_t i)
 {
-    raft_incarnation incarnation = raft_incarnation_of(w->node[i].identity.incarnation), recorded = 0;
+    raft_incarnation incarnation = raft_incarnation_of(w->node[i].identity.incarnation),
+                     recorded = 0;
     for (uint32_t k = 0; k < w->options.n && recorded == 0; k++)
         if (real_is_up(w, k))
             recorded = configs_incarnation(w->node[k].node, w->peers[i].id);

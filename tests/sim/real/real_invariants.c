@@ -1,7 +1,7 @@
-/* real_invariants.c - the invariants of tier 2, after every turn of a node, on every frame that leaves,
- * and on every write that reaches a disk.  Only what can have changed is checked. */
-#include "tests/sim/mutants.h"
+/* real_invariants.c - the invariants of tier 2, after every turn of a node, on every frame that
+ * leaves, and on every write that reaches a disk.  Only what can have changed is checked. */
 #include "src/raft/raft_state.h"
+#include "tests/sim/mutants.h"
 #include "tests/sim/real/real.h"
 #include "tests/storage/memory_faults.h"
 
@@ -24,7 +24,8 @@ static bool on_entry(void *arg, raft_index index, struct slice bytes)
     struct query *query = arg;
     struct record record;
     MUST(index == query->wanted, "the log delivers another entry");
-    MUST(record_decode(index, bytes, &record) == OK, "I15: a damaged entry %" PRIu64 " is used", index);
+    MUST(record_decode(index, bytes, &record) == OK, "I15: a damaged entry %" PRIu64 " is used",
+         index);
     query->hash = checksum(1, bytes);
     query->term = record.term;
     query->found = true;
@@ -44,11 +45,15 @@ static bool on_entry(void *arg, raft_index index, struct slice bytes)
 static void read_undamaged(struct real_node *m, struct query *query)
 {
     raft_index index = query->wanted;
-    const struct blob *stored = index == m->flipped_entry ? memory_log_at(&m->disk->log, index) : NULL;
-    bool is_flipped = stored != NULL && record_decode(index, blob_slice(stored), &(struct record){ 0 }) != OK;
-    MUST(!is_flipped || memory_disk_corrupt_log(m->disk, index, m->flipped_bit), "the bit does not flip back");
+    const struct blob *stored =
+        index == m->flipped_entry ? memory_log_at(&m->disk->log, index) : NULL;
+    bool is_flipped =
+        stored != NULL && record_decode(index, blob_slice(stored), &(struct record){ 0 }) != OK;
+    MUST(!is_flipped || memory_disk_corrupt_log(m->disk, index, m->flipped_bit),
+         "the bit does not flip back");
     log_writer_read(m->node, index, on_entry, query);
-    MUST(!is_flipped || memory_disk_corrupt_log(m->disk, index, m->flipped_bit), "the bit does not flip again");
+    MUST(!is_flipped || memory_disk_corrupt_log(m->disk, index, m->flipped_bit),
+         "the bit does not flip again");
 }
 
 static bool is_safe(struct real_world *w, const struct node *node, raft_index index)
@@ -57,7 +62,8 @@ static bool is_safe(struct real_world *w, const struct node *node, raft_index in
     bool has[SIM_NODES_MAX];
     for (uint32_t i = 0; i < w->options.n; i++) {
         const struct blob *bytes = memory_log_at(&w->node[i].disk->log, index);
-        has[i] = index <= w->node[i].disk->log.base || real_has_mark(&w->node[i], index, node->term) ||
+        has[i] = index <= w->node[i].disk->log.base ||
+                 real_has_mark(&w->node[i], index, node->term) ||
                  (bytes != NULL && checksum(1, blob_slice(bytes)) == w->entry[index].hash);
         copies += has[i];
     }
@@ -80,7 +86,8 @@ void real_check_commit(struct real_world *w, struct real_node *m)
     for (raft_index i = m->commit + 1; i <= node->commit; i++) {
         MUST(i < REAL_LOG_MAX, "the simulator's log is full");
         if (i < raft_first_index(node->raft)) {
-            MUST(i <= w->committed, "n%u has dropped entry %" PRIu64 ", which nobody committed", m->self + 1, i);
+            MUST(i <= w->committed, "n%u has dropped entry %" PRIu64 ", which nobody committed",
+                 m->self + 1, i);
             continue;
         }
         bool in_memory = i >= log_writer_memory_first(node);
@@ -88,9 +95,11 @@ void real_check_commit(struct real_world *w, struct real_node *m)
             continue; /* reading it could meet the damage */
         struct query query = { .wanted = i, .first = i > w->committed };
         read_undamaged(m, &query);
-        MUST(query.found, "n%u has committed entry %" PRIu64 " and does not have it", m->self + 1, i);
+        MUST(query.found, "n%u has committed entry %" PRIu64 " and does not have it", m->self + 1,
+             i);
         if (i <= w->committed) {
-            MUST(query.hash == w->entry[i].hash, "I5: n%u commits another entry %" PRIu64, m->self + 1, i);
+            MUST(query.hash == w->entry[i].hash, "I5: n%u commits another entry %" PRIu64,
+                 m->self + 1, i);
             continue;
         }
         w->entry[i].hash = query.hash;
@@ -110,7 +119,8 @@ uint64_t real_digest(struct statemachine *sm)
     struct list_result result = { 0 };
     struct member_info members[MEMBERS_MAX];
     uint64_t sum = statemachine_applied_revision(sm), work = UINT64_MAX;
-    enum err err = statemachine_list(sm, kv_view_at(sum), &(struct list_query){ 0 }, &result, &work);
+    enum err err =
+        statemachine_list(sm, kv_view_at(sum), &(struct list_query){ 0 }, &result, &work);
     sum = checksum(sum, kv_page_slice(&result.items));
     list_result_clear(&result);
     uint32_t n = statemachine_members(sm, members);
@@ -119,7 +129,8 @@ uint64_t real_digest(struct statemachine *sm)
     return err != OK ? 0 : sum != 0 ? sum : 1;
 }
 
-/* The digest that the nodes compare: it is that of the items that are there, and the same on all. */
+/* The digest that the nodes compare: it is that of the items that are there, and the same on all.
+ */
 static void check_digest(struct real_world *w, struct real_node *m)
 {
     struct statemachine *sm = m->node->sm;
@@ -142,10 +153,12 @@ static void check_state(struct real_world *w, struct real_node *m)
     MUST(applied <= m->node->commit, "I6: n%u applies what is not committed", m->self + 1);
     MUST(statemachine_durable(sm) <= m->disk->log.last,
          "n%u has a state on disk that is newer than its log", m->self + 1);
-    MUST(statemachine_divergence(sm) == DIVERGENCE_NONE, "I5: n%u finds that its state differs", m->self + 1);
+    MUST(statemachine_divergence(sm) == DIVERGENCE_NONE, "I5: n%u finds that its state differs",
+         m->self + 1);
     if (!node_is_catching_up(m->node)) {
-        MUST(statemachine_readable(sm) >= m->shown, "I23: n%u shows entry %" PRIu64 " after entry %" PRIu64,
-             m->self + 1, statemachine_readable(sm), m->shown);
+        MUST(statemachine_readable(sm) >= m->shown,
+             "I23: n%u shows entry %" PRIu64 " after entry %" PRIu64, m->self + 1,
+             statemachine_readable(sm), m->shown);
         m->shown = statemachine_readable(sm);
     }
     if (applied == m->applied)
@@ -168,7 +181,8 @@ static void check_state(struct real_world *w, struct real_node *m)
  * Checked when one is elected, for all others, and whenever a leader may have got a lease. */
 static void check_lease(const struct real_world *w, const struct real_node *m)
 {
-    if (m->node == NULL || m->node->role != RAFT_LEADER || m->node->term >= w->led || w->options.skewed_clocks)
+    if (m->node == NULL || m->node->role != RAFT_LEADER || m->node->term >= w->led ||
+        w->options.skewed_clocks)
         return;
     MUST(raft_lease(m->node->raft) <= real_local_ms(m),
          "I8: n%u has a lease in term %" PRIu64 " though another leads term %" PRIu64, m->self + 1,
@@ -187,8 +201,8 @@ static void check_role(struct real_world *w, struct real_node *m)
     if (node->role != RAFT_LEADER)
         return;
     raft_id *leader = &w->leader_of[node->term];
-    MUST(*leader == 0 || *leader == m->identity.id, "I1: term %" PRIu64 " has two leaders, n%u the second",
-         node->term, m->self + 1);
+    MUST(*leader == 0 || *leader == m->identity.id,
+         "I1: term %" PRIu64 " has two leaders, n%u the second", node->term, m->self + 1);
     w->coverage[REAL_LEADERS] += *leader == 0;
     *leader = m->identity.id;
     w->led = node->term > w->led ? node->term : w->led;
@@ -198,14 +212,15 @@ static void check_role(struct real_world *w, struct real_node *m)
     while (must > 0 && w->entry[must].committed_in >= node->term)
         must--;
     MUST(must == 0 || raft_term_at(node->raft, must) == w->entry[must].term,
-         "I4: leader n%u of term %" PRIu64 " lacks the committed entry %" PRIu64, m->self + 1, node->term,
-         must);
+         "I4: leader n%u of term %" PRIu64 " lacks the committed entry %" PRIu64, m->self + 1,
+         node->term, must);
 }
 
 /* A broken promise seldom meets a lease read, so the promise itself is checked. */
 static void check_promise(const struct real_node *m)
 {
-    MUST(m->node->raft->promised_until >= m->promised_until_ms || real_local_ms(m) >= m->promised_until_ms,
+    MUST(m->node->raft->promised_until >= m->promised_until_ms ||
+             real_local_ms(m) >= m->promised_until_ms,
          "I8: n%u shortens its promise to a leader", m->self + 1);
 }
 
@@ -268,11 +283,12 @@ static void check_vote(struct real_world *w, struct real_node *m, const struct r
     raft_id *vote = &w->vote_of[msg->term][m->self];
     /* A replaced disk may answer an old request; nodes that knew the first disk refuse it (B37), or
      * I1 and I4 break. */
-    MUST(*vote == 0 || *vote == msg->to || m->replaced, "I2: n%u votes for two in term %" PRIu64, m->self + 1,
-         msg->term);
+    MUST(*vote == 0 || *vote == msg->to || m->replaced, "I2: n%u votes for two in term %" PRIu64,
+         m->self + 1, msg->term);
     *vote = msg->to;
     MUST(m->disk->term > msg->term || (m->disk->term == msg->term && m->disk->vote == msg->to),
-         "I17: the vote of n%u in term %" PRIu64 " leaves before it is on disk", m->self + 1, msg->term);
+         "I17: the vote of n%u in term %" PRIu64 " leaves before it is on disk", m->self + 1,
+         msg->term);
 }
 
 struct stored {
@@ -284,7 +300,8 @@ static bool is_stored(void *arg, raft_index index, struct slice record)
 {
     const struct stored *stored = arg;
     MUST(slice_equal(record, blob_slice(stored->record)),
-         "I17: n%u acknowledges entry %" PRIu64 ", another one is on disk", stored->m->self + 1, index);
+         "I17: n%u acknowledges entry %" PRIu64 ", another one is on disk", stored->m->self + 1,
+         index);
     return false;
 }
 
@@ -298,7 +315,8 @@ static void check_acknowledgement(struct real_node *m, const struct raft_msg *ms
     const struct blob *stored = memory_log_at(&m->disk->log, match);
     if (match <= m->disk->log.base)
         return;
-    MUST(stored != NULL, "I17: n%u acknowledges entry %" PRIu64 " before it is on disk", m->self + 1, match);
+    MUST(stored != NULL, "I17: n%u acknowledges entry %" PRIu64 " before it is on disk",
+         m->self + 1, match);
     if (match >= log_writer_memory_first(m->node) && !m->corrupted)
         log_writer_read(m->node, match, is_stored, &(struct stored){ m, stored });
 }
@@ -322,37 +340,44 @@ static void check_message(struct real_world *w, struct real_node *m, const struc
         note_promise(m, msg->heartbeat_reply.promise_ms);
 }
 
-static void trace_frame(const struct real_world *w, uint32_t from, uint32_t to, const struct frame *frame)
+static void trace_frame(const struct real_world *w, uint32_t from, uint32_t to,
+                        const struct frame *frame)
 {
-    static const char *const names[] = { [FRAME_FORWARD] = "forward", [FRAME_FORWARD_REPLY] = "forward-reply",
+    static const char *const names[] = { [FRAME_FORWARD] = "forward",
+                                         [FRAME_FORWARD_REPLY] = "forward-reply",
                                          [FRAME_READ_INDEX] = "read-index",
                                          [FRAME_READ_INDEX_REPLY] = "read-index-reply",
-                                         [FRAME_INFO] = "info", [FRAME_INFO_REPLY] = "info-reply",
+                                         [FRAME_INFO] = "info",
+                                         [FRAME_INFO_REPLY] = "info-reply",
                                          [FRAME_DIGEST] = "digest",
                                          [FRAME_DIGEST_REPLY] = "digest-reply",
                                          [FRAME_ACKNOWLEDGED] = "acknowledged",
-                                         [FRAME_REPORT] = "report", [FRAME_REPORT_REPLY] = "report-reply",
+                                         [FRAME_REPORT] = "report",
+                                         [FRAME_REPORT_REPLY] = "report-reply",
                                          [FRAME_SNAPSHOT_OPEN] = "snapshot-open",
                                          [FRAME_SNAPSHOT_OPEN_REPLY] = "snapshot-open-reply",
                                          [FRAME_SNAPSHOT_READ] = "snapshot-read",
                                          [FRAME_SNAPSHOT_CHUNK] = "snapshot-part",
-                                         [FRAME_CHANGE] = "change", [FRAME_CHANGE_REPLY] = "change-reply" };
+                                         [FRAME_CHANGE] = "change",
+                                         [FRAME_CHANGE_REPLY] = "change-reply" };
     const struct raft_msg *msg = &frame->raft.msg;
     (void)w;
     if (frame->type != FRAME_RAFT)
         TRACE("            n%u -> n%u %s request=%" PRIu64, from + 1, to + 1, names[frame->type],
               frame->request);
     else if (msg->type == RAFT_APPEND)
-        TRACE("            n%u -> n%u append term=%" PRIu64 " prev=%" PRIu64 " n=%u commit=%" PRIu64, from + 1,
-              to + 1, msg->term, msg->append.prev, msg->append.n, msg->append.commit);
+        TRACE("            n%u -> n%u append term=%" PRIu64 " prev=%" PRIu64
+              " n=%u commit=%" PRIu64,
+              from + 1, to + 1, msg->term, msg->append.prev, msg->append.n, msg->append.commit);
     else if (msg->type == RAFT_MARK)
-        TRACE("            n%u -> n%u mark term=%" PRIu64 " index=%" PRIu64, from + 1, to + 1, msg->term, msg->mark.index);
+        TRACE("            n%u -> n%u mark term=%" PRIu64 " index=%" PRIu64, from + 1, to + 1,
+              msg->term, msg->mark.index);
     else if (msg->type == RAFT_APPEND_REPLY)
-        TRACE("            n%u -> n%u append-reply term=%" PRIu64 " ok=%d match=%" PRIu64, from + 1, to + 1,
-              msg->term, msg->append_reply.ok, msg->append_reply.match);
+        TRACE("            n%u -> n%u append-reply term=%" PRIu64 " ok=%d match=%" PRIu64, from + 1,
+              to + 1, msg->term, msg->append_reply.ok, msg->append_reply.match);
     else
-        TRACE("            n%u -> n%u %s term=%" PRIu64, from + 1, to + 1, raft_msg_type_name(msg->type),
-              msg->term);
+        TRACE("            n%u -> n%u %s term=%" PRIu64, from + 1, to + 1,
+              raft_msg_type_name(msg->type), msg->term);
 }
 
 void real_check_frame(struct real_world *w, uint32_t from, uint32_t to, const struct blob *frame)
@@ -360,8 +385,8 @@ void real_check_frame(struct real_world *w, uint32_t from, uint32_t to, const st
     static struct frame_scratch scratch;
     struct frame decoded;
     struct slice rest = blob_slice(frame);
-    MUST(frame_decode(&rest, &scratch, &decoded) == OK && rest.size == 0, "I15: n%u sends a damaged frame",
-         from + 1);
+    MUST(frame_decode(&rest, &scratch, &decoded) == OK && rest.size == 0,
+         "I15: n%u sends a damaged frame", from + 1);
     if (sim_trace_file != NULL)
         trace_frame(w, from, to, &decoded);
     bool is_fenced = w->node[from].node != NULL && w->node[from].node->modes.fenced;
@@ -381,7 +406,8 @@ void real_acked(struct real_world *w, raft_index index, uint64_t revision)
 {
     if (revision > w->acked_revision)
         w->acked_revision = revision;
-    MUST(index <= w->committed, "I7: entry %" PRIu64 " is acknowledged before it is committed", index);
+    MUST(index <= w->committed, "I7: entry %" PRIu64 " is acknowledged before it is committed",
+         index);
     if (index <= w->acked_index)
         return;
     w->acked_index = index;
@@ -414,17 +440,19 @@ void real_check_read(struct real_world *w, const struct real_op *op)
     raft_index applied = statemachine_readable(sm); /* a delete may be shown early */
     if (op->kind == REAL_GET_STALE) {
         w->coverage[REAL_READS_STALE]++;
-        MUST(op->op.read.staleness_ms <= op->op.read.max_stale_ms, "a read is staler than it may be");
+        MUST(op->op.read.staleness_ms <= op->op.read.max_stale_ms,
+             "a read is staler than it may be");
         check_staleness(w, op, applied);
         return;
     }
     w->coverage[op->kind == REAL_GET_LEASE ? REAL_READS_LEASE : REAL_READS_LINEARIZABLE]++;
     MUST(applied >= op->floor_index,
          "I8: n%u serves a %s read at entry %" PRIu64 " though %" PRIu64 " was acknowledged before",
-         op->node + 1, op->kind == REAL_GET_LEASE ? "lease" : "linearizable", applied, op->floor_index);
+         op->node + 1, op->kind == REAL_GET_LEASE ? "lease" : "linearizable", applied,
+         op->floor_index);
     MUST(statemachine_revision(sm) >= op->floor_revision,
-         "I11: n%u serves revision %" PRIu64 " after %" PRIu64, op->node + 1, statemachine_revision(sm),
-         op->floor_revision);
+         "I11: n%u serves revision %" PRIu64 " after %" PRIu64, op->node + 1,
+         statemachine_revision(sm), op->floor_revision);
 }
 
 /* I13: in the end all healthy nodes have the same state. */
@@ -434,7 +462,7 @@ void real_check_converged(struct real_world *w)
         struct real_node *m = &w->node[i];
         if (m->node == NULL || m->corrupted || !real_is_member(w, i) || real_is_witness(w, i))
             continue;
-        MUST(m->applied == w->committed, "I13: n%u has applied %" PRIu64 " of %" PRIu64, i + 1, m->applied,
-             w->committed);
+        MUST(m->applied == w->committed, "I13: n%u has applied %" PRIu64 " of %" PRIu64, i + 1,
+             m->applied, w->committed);
     }
 }

@@ -1,5 +1,5 @@
-/* real_membership.c - membership changes: the first few nodes bootstrap the cluster; the others start
- * with its first configuration, as after --join, and wait to be added. */
+/* real_membership.c - membership changes: the first few nodes bootstrap the cluster; the others
+ * start with its first configuration, as after --join, and wait to be added. */
 #include "tests/sim/real/real.h"
 
 #include <inttypes.h>
@@ -47,8 +47,9 @@ static void change_done(struct op *op)
     struct change_request *change_request = op->user;
     uint64_t *coverage = change_request->world->coverage;
     if (op->err == OK)
-        coverage[change_request->change.type == MEMBER_LEAD ? (uint32_t)REAL_LEADS
-                                               : REAL_ADDS + (uint32_t)change_request->change.type - MEMBER_ADD]++;
+        coverage[change_request->change.type == MEMBER_LEAD
+                     ? (uint32_t)REAL_LEADS
+                     : REAL_ADDS + (uint32_t)change_request->change.type - MEMBER_ADD]++;
     coverage[REAL_LEARNERS_REPLACED] += op->err == OK && change_request->replaces_learner;
     coverage[REAL_RESERVATIONS] += op->err == OK && change_request->change.type == MEMBER_ADD &&
                                    change_request->change.incarnation == 0;
@@ -73,9 +74,9 @@ static uint32_t draw_node(struct real_world *w, const struct configuration *now,
 /* Mostly valid changes: members are not added, non-members are not removed. */
 static void draw_change(struct real_world *w, struct member_change *change)
 {
-    static const enum member_change_type types[] = { MEMBER_ADD, MEMBER_ADD, MEMBER_ADD, MEMBER_REMOVE,
-                                                     MEMBER_REPLACE, MEMBER_REPLACE, MEMBER_PROMOTE,
-                                                     MEMBER_LEAD };
+    static const enum member_change_type types[] = { MEMBER_ADD,     MEMBER_ADD,     MEMBER_ADD,
+                                                     MEMBER_REMOVE,  MEMBER_REPLACE, MEMBER_REPLACE,
+                                                     MEMBER_PROMOTE, MEMBER_LEAD };
     struct sim_random *r = &w->random;
     const struct configuration *now = sim_below(r, 8) == 0 ? NULL : leaders(w);
     change->type = types[sim_below(r, sizeof types / sizeof types[0])];
@@ -126,9 +127,13 @@ static void vary_change(struct real_world *w, const struct configuration *now,
 static void set_kind(struct real_world *w, struct member_change *change)
 {
     const struct configuration *now = leaders(w);
-    for (uint32_t i = 0; i < w->options.n && (change->type == MEMBER_ADD || change->type == MEMBER_REPLACE); i++)
-        change->witness |= real_is_witness(w, i) && strcmp(change->raft_addr, w->peers[i].raft_addr) == 0;
-    for (uint32_t k = 0; change->witness && change->type == MEMBER_REPLACE && now != NULL && k < now->members.n; k++)
+    for (uint32_t i = 0;
+         i < w->options.n && (change->type == MEMBER_ADD || change->type == MEMBER_REPLACE); i++)
+        change->witness |=
+            real_is_witness(w, i) && strcmp(change->raft_addr, w->peers[i].raft_addr) == 0;
+    for (uint32_t k = 0;
+         change->witness && change->type == MEMBER_REPLACE && now != NULL && k < now->members.n;
+         k++)
         if (now->members.at[k].witness && sim_below(&w->random, 4) != 0)
             change->id = now->members.at[k].id;
 }
@@ -152,7 +157,8 @@ static void stall_learners(struct real_world *w, const struct node *leader)
 void real_members_begin(struct real_world *w)
 {
     if (w->options.churn > 0)
-        sim_heap_add(&w->heap, w->now_us + sim_below(&w->random, 2 * w->options.churn), REAL_CHANGE, 0, 0, 0);
+        sim_heap_add(&w->heap, w->now_us + sim_below(&w->random, 2 * w->options.churn), REAL_CHANGE,
+                     0, 0, 0);
 }
 
 static struct change_request *change_new(struct real_world *w)
@@ -162,12 +168,17 @@ static struct change_request *change_new(struct real_world *w)
     return change_request;
 }
 
-static void ask(struct real_world *w, uint32_t at, struct change_request *change_request, uint32_t timeout_ms)
+static void ask(struct real_world *w, uint32_t at, struct change_request *change_request,
+                uint32_t timeout_ms)
 {
-    change_request->op = (struct op){ .type = OP_CHANGE, .change.request = &change_request->change, .done = change_done, .user = change_request,
-                            .deadline_ms = real_local_ms(&w->node[at]) + timeout_ms };
-    TRACE("%10" PRIu64 "  n%u is asked for change %d of %016" PRIx64 " by %016" PRIx64, w->now_us, at + 1,
-          (int)change_request->change.type, change_request->change.id, change_request->change.new_id);
+    change_request->op = (struct op){ .type = OP_CHANGE,
+                                      .change.request = &change_request->change,
+                                      .done = change_done,
+                                      .user = change_request,
+                                      .deadline_ms = real_local_ms(&w->node[at]) + timeout_ms };
+    TRACE("%10" PRIu64 "  n%u is asked for change %d of %016" PRIx64 " by %016" PRIx64, w->now_us,
+          at + 1, (int)change_request->change.type, change_request->change.id,
+          change_request->change.new_id);
     node_submit(w->node[at].node, &change_request->op);
     real_turn(w, at);
 }
@@ -175,8 +186,9 @@ static void ask(struct real_world *w, uint32_t at, struct change_request *change
 void real_members_change(struct real_world *w)
 {
     int leader = real_leader(w);
-    uint32_t at = leader >= 0 && sim_below(&w->random, 2) == 0 ? (uint32_t)leader
-                                                               : sim_below(&w->random, w->options.n);
+    uint32_t at = leader >= 0 && sim_below(&w->random, 2) == 0
+                      ? (uint32_t)leader
+                      : sim_below(&w->random, w->options.n);
     bool varies = w->options.learner_stress && leader >= 0;
     real_members_begin(w);
     if (varies)
@@ -240,7 +252,8 @@ bool real_can_do_without(const struct real_world *w)
     for (uint32_t i = 0; w->options.churn > 0 && i < w->options.n; i++) {
         const struct node *node = w->node[i].node;
         const struct raft_members *last = &w->node[i].members; /* no other node may know them */
-        if (w->node[i].repairable && (!majority(w, last, false, has) || !majority(w, last, true, has)))
+        if (w->node[i].repairable &&
+            (!majority(w, last, false, has) || !majority(w, last, true, has)))
             return false;
         for (uint32_t k = 0; node != NULL && !real_is_witness(w, i) && k < node->configs->n; k++) {
             const struct raft_members *members = &node->configs->at[k].configuration.members;
@@ -251,8 +264,8 @@ bool real_can_do_without(const struct real_world *w)
     return true;
 }
 
-/* By one of the configurations that the node has in its log: the one in which the entry was committed
- * may have been left in the same turn. */
+/* By one of the configurations that the node has in its log: the one in which the entry was
+ * committed may have been left in the same turn. */
 bool real_has_majority(const struct real_world *w, const struct node *node, const bool *has)
 {
     for (uint32_t i = 0; i < node->configs->n; i++) {

@@ -4,7 +4,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-static void net_send(struct network *network, raft_id to, enum lane lane, bool answer, struct blob *frame)
+static void net_send(struct network *network, raft_id to, enum lane lane, bool answer,
+                     struct blob *frame)
 {
     struct real_node *m = (struct real_node *)network;
     struct real_world *w = real_world();
@@ -18,8 +19,9 @@ static void net_send(struct network *network, raft_id to, enum lane lane, bool a
         m->flood_us = w->now_us;
         m->flood_frames = 0;
     }
-    MUST(++m->flood_frames < REAL_FLOOD_FRAMES, "I13: n%u sends a flood of frames, %u in a tenth of a second",
-         m->self + 1, m->flood_frames);
+    MUST(++m->flood_frames < REAL_FLOOD_FRAMES,
+         "I13: n%u sends a flood of frames, %u in a tenth of a second", m->self + 1,
+         m->flood_frames);
     real_check_frame(w, m->self, real_slot(w, to), frame);
     if (out->n == REAL_FRAMES_MAX)
         blob_unref(frame);
@@ -57,7 +59,8 @@ static void net_linger(struct network *network, raft_id to, uint32_t ms)
     }
 }
 
-/* As in src/peer, a node learns of a size limit only from a stall.  Smaller segments do not help here. */
+/* As in src/peer, a node learns of a size limit only from a stall.  Smaller segments do not help
+ * here. */
 static void net_status(struct network *network, raft_id to, struct link_status *out)
 {
     const struct real_world *w = real_world();
@@ -68,7 +71,8 @@ static void net_status(struct network *network, raft_id to, struct link_status *
         out->blocked_ms = (w->now_us - path->blocked_since_us) / 1000;
 }
 
-static const struct network_ops net_ops = { net_send, net_flush, net_linger, net_set_peer, net_forget_peer, net_status };
+static const struct network_ops net_ops = { net_send,     net_flush,       net_linger,
+                                            net_set_peer, net_forget_peer, net_status };
 
 void real_net_init(struct real_node *m)
 {
@@ -97,8 +101,11 @@ static uint32_t packet_new(struct real_world *w, uint32_t from, uint32_t to, enu
         slot = w->n_packets++;
         w->packets = memory_grow(w->packets, w->n_packets, sizeof *w->packets);
     }
-    w->packets[slot] = (struct real_packet){ .body = blob_ref(body), .from = from, .to = to,
-                                              .lane = lane, .boot_id = w->node[from].boot_id };
+    w->packets[slot] = (struct real_packet){ .body = blob_ref(body),
+                                             .from = from,
+                                             .to = to,
+                                             .lane = lane,
+                                             .boot_id = w->node[from].boot_id };
     return slot;
 }
 
@@ -123,10 +130,13 @@ void real_net_end(struct real_world *w)
 
 /* ---- posting */
 
-static struct blob *make_body(struct real_world *w, struct real_node *m, uint32_t to, struct real_outgoing *out)
+static struct blob *make_body(struct real_world *w, struct real_node *m, uint32_t to,
+                              struct real_outgoing *out)
 {
-    struct envelope envelope = { .cluster = m->identity.cluster, .from = m->identity.id,
-                                 .to = w->peers[to].id, .n_frames = out->n,
+    struct envelope envelope = { .cluster = m->identity.cluster,
+                                 .from = m->identity.id,
+                                 .to = w->peers[to].id,
+                                 .n_frames = out->n,
                                  .cluster_version = real_versions_supported(m->self) };
     memcpy(envelope.incarnation, m->identity.incarnation, INCARNATION_SIZE);
     size_t size = ENVELOPE_SIZE;
@@ -149,7 +159,8 @@ static void post(struct real_world *w, uint32_t from, uint32_t to, enum lane lan
     struct sim_random *r = &w->random;
     const struct real_options *o = &w->options;
     struct blob *body = make_body(w, &w->node[from], to, &w->node[from].out[to][lane]);
-    uint64_t earliest = machine_arrival_us(&w->machine, w->now_us, body->size, &w->busy_until[from][to]);
+    uint64_t earliest =
+        machine_arrival_us(&w->machine, w->now_us, body->size, &w->busy_until[from][to]);
     uint64_t at = earliest + sim_between(r, 50, w->healed ? 4000 : o->delay_us);
     if (!w->healed && sim_chance(r, o->late)) {
         at += sim_below(r, o->late_us);
@@ -188,7 +199,8 @@ static bool lingers(struct real_world *w, uint32_t i, struct real_outgoing *out)
 static void repeat_old_forward(struct real_world *w, struct real_node *m)
 {
     struct real_packet *old = &m->forward;
-    if (old->body == NULL || old->boot_id == m->boot_id || m->node == NULL || m->node->role != RAFT_LEADER)
+    if (old->body == NULL || old->boot_id == m->boot_id || m->node == NULL ||
+        m->node->role != RAFT_LEADER)
         return;
     uint32_t packet = packet_new(w, old->from, old->to, old->lane, old->body);
     w->packets[packet].doubled = true;
@@ -224,17 +236,20 @@ static void lose(struct real_world *w, uint32_t number)
     w->coverage[REAL_LOST]++;
     bool reported = w->healed || sim_chance(&w->random, w->options.unreachable);
     /* a connection that was refused: what should have gone over it certainly did not */
-    bool unsent = !packet.doubled && packet.boot_id == sender->boot_id && sim_below(&w->random, 2) == 0;
+    bool unsent =
+        !packet.doubled && packet.boot_id == sender->boot_id && sim_below(&w->random, 2) == 0;
     w->coverage[REAL_UNSENT] += reported && unsent;
     if (reported)
-        real_unreachable(w, packet.from, w->peers[packet.to].id, packet.lane, unsent ? packet.body : NULL);
+        real_unreachable(w, packet.from, w->peers[packet.to].id, packet.lane,
+                         unsent ? packet.body : NULL);
     blob_unref(packet.body);
 }
 
 static void remember_forward(struct real_node *m, const struct real_packet *packet)
 {
     static struct frame_scratch scratch;
-    struct slice frames = slice_of(packet->body->data + ENVELOPE_SIZE, packet->body->size - ENVELOPE_SIZE);
+    struct slice frames =
+        slice_of(packet->body->data + ENVELOPE_SIZE, packet->body->size - ENVELOPE_SIZE);
     struct frame first;
     if (m->node->role != RAFT_LEADER || frame_decode(&frames, &scratch, &first) != OK ||
         first.type != FRAME_FORWARD)
@@ -254,7 +269,8 @@ static bool gets_stuck(struct real_world *w, uint32_t number)
         path->blocked_since_us = w->now_us;
     if (packet->stuck || packet->lane != LANE_BULK)
         return false;
-    if (w->now_us >= path->stalled_until_us && path->size_limit != 0 && packet->body->size > path->size_limit)
+    if (w->now_us >= path->stalled_until_us && path->size_limit != 0 &&
+        packet->body->size > path->size_limit)
         path->stalled_until_us = w->now_us + 1000 * REAL_STALL_MS;
     packet->stuck = w->now_us < path->stalled_until_us;
     if (packet->stuck)
@@ -267,8 +283,8 @@ void real_arrive(struct real_world *w, uint32_t number)
     if (gets_stuck(w, number))
         return;
     struct real_packet packet = w->packets[number];
-    if (packet.stuck || real_split_answers(w, &packet) || w->cut[packet.from][packet.to] || !real_is_up(w, packet.to) ||
-        (!w->healed && sim_chance(&w->random, w->options.loss))) {
+    if (packet.stuck || real_split_answers(w, &packet) || w->cut[packet.from][packet.to] ||
+        !real_is_up(w, packet.to) || (!w->healed && sim_chance(&w->random, w->options.loss))) {
         lose(w, number);
         return;
     }
@@ -280,7 +296,8 @@ void real_arrive(struct real_world *w, uint32_t number)
     const char *why = "";
     blob_ref(packet.body);
     real_drop_packet(w, number);
-    MUST(envelope_decode(blob_slice(packet.body), &envelope, &why) == OK, "a bad envelope: %s", why);
+    MUST(envelope_decode(blob_slice(packet.body), &envelope, &why) == OK, "a bad envelope: %s",
+         why);
     TRACE("%10" PRIu64 "  n%u <- n%u lane=%d frames=%u bytes=%zu", w->now_us, packet.to + 1,
           packet.from + 1, (int)packet.lane, envelope.n_frames, packet.body->size);
     envelope.raft_addr = w->peers[packet.from].raft_addr;

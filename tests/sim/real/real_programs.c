@@ -16,17 +16,17 @@ struct request {
     struct op op;
     uint32_t client, node, boot_id;
     bool submitted;
-    uint64_t floor_revision;    /* acknowledged when it began */
-    uint64_t compacted;         /* on its node, when it began */
-    struct kv_position view;    /* of a read that continues */
-    struct node_stats began;    /* of its node */
-    uint64_t horizon;           /* the same */
-    struct blob *command;       /* a deferred read borrows from it */
+    uint64_t floor_revision; /* acknowledged when it began */
+    uint64_t compacted;      /* on its node, when it began */
+    struct kv_position view; /* of a read that continues */
+    struct node_stats began; /* of its node */
+    uint64_t horizon;        /* the same */
+    struct blob *command;    /* a deferred read borrows from it */
     struct watch_cursor cursor, before;
 };
 
 static struct client {
-    struct request *request; /* NULL: none is under way */
+    struct request *request;   /* NULL: none is under way */
     struct watch_cursor watch; /* the range and position with which a watcher goes to any node */
 } clients[CLIENTS];
 
@@ -94,7 +94,8 @@ static bool on_result(struct real_world *w, struct request *request)
     const struct real_entry *entry = &real_store.after[result->index];
     if (command_is_readonly(command)) {
         check_freshness(request, result->revision);
-        struct blob *wanted = model_query(&real_store.model, command, result->revision, entry->compacted);
+        struct blob *wanted =
+            model_query(&real_store.model, command, result->revision, entry->compacted);
         check_result(&real_store.model, command, blob_slice(wanted), result);
         blob_unref(wanted);
         w->coverage[REAL_READONLY_PROGRAMS]++;
@@ -114,7 +115,8 @@ static void count_continued_read(struct real_world *w, const struct request *req
     struct node_stats now;
     node_stats(w->node[request->node].node, &now);
     w->coverage[REAL_READS_ACROSS_FLUSHES] += now.flushes > request->began.flushes;
-    w->coverage[REAL_READS_ACROSS_SWEEPS] += statemachine_horizon(state_of(request)) > request->horizon;
+    w->coverage[REAL_READS_ACROSS_SWEEPS] +=
+        statemachine_horizon(state_of(request)) > request->horizon;
     w->coverage[REAL_READS_ACROSS_INSTALLS] +=
         now.snapshots_installed > request->began.snapshots_installed;
 }
@@ -126,7 +128,8 @@ static bool on_read(struct real_world *w, struct request *request)
     const struct read_point *read = &op->read;
     const struct statemachine *sm = state_of(request);
     if (op->err == ERR_COMPACTED) {
-        EXPECT(read->revision < (read->resumed ? statemachine_horizon(sm) : statemachine_compacted(sm)));
+        EXPECT(read->revision <
+               (read->resumed ? statemachine_horizon(sm) : statemachine_compacted(sm)));
         EXPECT(read->revision != 0);
         w->coverage[read->resumed ? REAL_READS_OVERTAKEN : REAL_READS_COMPACTED]++;
     }
@@ -145,7 +148,8 @@ static bool on_read(struct real_world *w, struct request *request)
     if (op->type == OP_GET) {
         struct kv_item item = op->get.item;
         item.key = op->get.key;
-        check_item(model_get(&real_store.model, request->view, item.key), op->err == OK ? &item : NULL);
+        check_item(model_get(&real_store.model, request->view, item.key),
+                   op->err == OK ? &item : NULL);
         return false;
     }
     check_list(&real_store.model, request->view, &op->list.query, &op->list.page);
@@ -164,7 +168,8 @@ static bool on_changes(struct real_world *w, struct request *request)
     struct watch_cursor *own = &clients[request->client].watch;
     bool is_new = before->previous_from == 0;
     if (op->err == ERR_COMPACTED) {
-        EXPECT(cursor->next.revision < (is_new ? statemachine_compacted(sm) : statemachine_horizon(sm)));
+        EXPECT(cursor->next.revision <
+               (is_new ? statemachine_compacted(sm) : statemachine_horizon(sm)));
         own->next = (struct kv_position){ op->watch.oldest, 0 };
     }
     if (op->err != OK)
@@ -193,9 +198,12 @@ static void done(struct op *op)
         real_check_commit(w, m);
         snprintf(check_context, sizeof check_context, "an answer of n%u to an op of type %d",
                  request->node + 1, (int)op->type);
-        TRACE("%10" PRIu64 "  program client %u: %s", w->now_us, request->client, err_name(op->err));
+        TRACE("%10" PRIu64 "  program client %u: %s", w->now_us, request->client,
+              err_name(op->err));
         EXPECT(m->corrupted || (op->err != ERR_CORRUPT && op->err != ERR_IO));
-        continues = (op->type == OP_WRITE ? on_result : op->type == OP_WATCH ? on_changes : on_read)(w, request);
+        continues = (op->type == OP_WRITE   ? on_result
+                     : op->type == OP_WATCH ? on_changes
+                                            : on_read)(w, request);
     }
     if (!continues)
         end_request(request);
@@ -233,11 +241,12 @@ static struct blob *draw_write(struct kv_random *random)
             spare_other_clients(&ops[i]);
     }
     bool reverts = command.n > 0 && ops[0].type == KV_REVERT;
-    if (!reverts && random_one_in(random, 8)) { /* a delete that may be shown early, unless something follows */
+    if (!reverts &&
+        random_one_in(random, 8)) { /* a delete that may be shown early, unless something follows */
         ops[command.n++] = (struct kv_op){ KV_DELETE, SCOPE_RANGE, .end = slice_text("c") };
         if (random_one_in(random, 2))
-            ops[command.n++] = (struct kv_op){ KV_GET, .key = random_key(random),
-                                               .condition = CONDITION_EXISTS };
+            ops[command.n++] =
+                (struct kv_op){ KV_GET, .key = random_key(random), .condition = CONDITION_EXISTS };
     }
     struct blob *program = command_encode_program(ops, command.n);
     blob_unref(drawn);
@@ -264,9 +273,14 @@ static struct request *new_request(struct real_world *w, uint32_t client, uint32
     struct kv_random *random = &real_store.random;
     struct request *request = memory_new(sizeof *request);
     struct op *op = &request->op;
-    *request = (struct request){ .client = client, .node = node, .boot_id = w->node[node].boot_id,
-                                 .floor_revision = w->acked_revision, .cursor = clients[client].watch };
-    *op = (struct op){ .type = OP_WRITE, .read.max_stale_ms = UINT64_MAX, .done = done, .user = request };
+    *request = (struct request){ .client = client,
+                                 .node = node,
+                                 .boot_id = w->node[node].boot_id,
+                                 .floor_revision = w->acked_revision,
+                                 .cursor = clients[client].watch };
+    *op = (struct op){
+        .type = OP_WRITE, .read.max_stale_ms = UINT64_MAX, .done = done, .user = request
+    };
     request->compacted = statemachine_compacted(state_of(request));
     request->horizon = statemachine_horizon(state_of(request));
     node_stats(w->node[node].node, &request->began);
@@ -277,8 +291,8 @@ static struct request *new_request(struct real_world *w, uint32_t client, uint32
     } else if (kind < 2) {
         draw_read(random, op);
     } else {
-        request->command = kind == 2 ? random_readonly_program(random, &real_store.model)
-                                     : draw_write(random);
+        request->command =
+            kind == 2 ? random_readonly_program(random, &real_store.model) : draw_write(random);
         op->write.command = blob_ref(request->command);
     }
     return request;
@@ -289,7 +303,8 @@ static void plan_next(struct real_world *w, uint32_t client)
     bool is_slow = clients[client].request != NULL && !clients[client].request->submitted &&
                    sim_below(&w->random, 8) == 0;
     uint64_t pause_us = sim_below(&w->random, is_slow ? LONG_PAUSE_US : PAUSE_US);
-    sim_heap_add(&w->heap, w->now_us + pause_us * machine_slowness(&w->machine), REAL_PROGRAM, client, 0, 0);
+    sim_heap_add(&w->heap, w->now_us + pause_us * machine_slowness(&w->machine), REAL_PROGRAM,
+                 client, 0, 0);
 }
 
 void real_programs_begin(struct real_world *w)

@@ -33,7 +33,8 @@ bool real_repair_restarts(struct real_world *w, uint32_t i)
     if (!m->repairable)
         return false;
     m->must_check = true;
-    sim_heap_add(&w->heap, w->now_us + sim_between(&w->random, 1000, 50000), REAL_RESTART, i, m->boot_id, 0);
+    sim_heap_add(&w->heap, w->now_us + sim_between(&w->random, 1000, 50000), REAL_RESTART, i,
+                 m->boot_id, 0);
     return true;
 }
 
@@ -49,7 +50,8 @@ void real_check_repair(struct real_world *w, struct real_node *m)
     node_status(m->node, &status);
     if (status.repairing)
         return;
-    MUST(memory_verify_state(m->disk) == OK && !m->disk->damaged, "n%u serves without a sound state", m->self + 1);
+    MUST(memory_verify_state(m->disk) == OK && !m->disk->damaged,
+         "n%u serves without a sound state", m->self + 1);
     m->corrupted = m->repairable = m->must_check = false;
     w->coverage[REAL_REPAIRS]++;
 }

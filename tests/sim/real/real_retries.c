@@ -13,12 +13,12 @@
 enum { COUNTERS = 2, CLIENTS = 5, HOLDS_MAX = 1024, NAME_SIZE = 24 };
 
 static struct client {
-    uint64_t request;    /* its number is the key; 0: none */
+    uint64_t request; /* its number is the key; 0: none */
     uint64_t begun_us;
     uint32_t unanswered; /* copies, with those whose outcome is unknown */
     char done[NAME_SIZE];
     uint64_t count;
-    struct hold *hold;   /* the next request releases it */
+    struct hold *hold; /* the next request releases it */
 } clients[CLIENTS];
 static uint64_t last_request, last_lease;
 
@@ -100,7 +100,8 @@ static struct blob *command_of(const struct real_world *w, uint32_t client_id)
     };
     uint32_t n_if = client_id >= COUNTERS;
     if (client_id < COUNTERS) {
-        ops[0] = (struct kv_op){ .type = KV_ADD, .key = slice_text(counters[client_id]), .number = 1 };
+        ops[0] =
+            (struct kv_op){ .type = KV_ADD, .key = slice_text(counters[client_id]), .number = 1 };
     } else if (client->hold != NULL) {
         ops[0].aspect = ASPECT_REVISION;
         ops[0].number = client->hold->token;
@@ -110,7 +111,8 @@ static struct blob *command_of(const struct real_world *w, uint32_t client_id)
     }
     char key[NAME_SIZE];
     snprintf(key, sizeof key, "%" PRIu64, client->request);
-    struct idempotency idempotency = { slice_text(key), slice_text(client->done), client_id, 3600 * 1000 };
+    struct idempotency idempotency = { slice_text(key), slice_text(client->done), client_id,
+                                       3600 * 1000 };
     struct blob *txn = command_encode_txn(ops, n_if, 1, 0);
     struct blob *command = command_encode_idempotent(&idempotency, blob_slice(txn));
     blob_unref(txn);
@@ -148,10 +150,14 @@ void real_retries_next(struct real_world *w)
     }
     client->unanswered++;
     struct copy *copy = memory_new(sizeof *copy);
-    *copy = (struct copy){ .node = node, .boot_id = w->node[node].boot_id, .client_id = client_id,
-                           .request = client->request, .count = client->count + 1 };
-    copy->op = (struct op){ .type = OP_WRITE, .done = done, .user = copy,
-                            .write.command = command_of(w, client_id) };
+    *copy = (struct copy){ .node = node,
+                           .boot_id = w->node[node].boot_id,
+                           .client_id = client_id,
+                           .request = client->request,
+                           .count = client->count + 1 };
+    copy->op = (struct op){
+        .type = OP_WRITE, .done = done, .user = copy, .write.command = command_of(w, client_id)
+    };
     copy->op.deadline_ms = real_local_ms(&w->node[node]) + sim_between(&w->random, 50, 1000);
     real_submit_op(w, node, &copy->op);
 }

@@ -7,9 +7,22 @@
 #include <stdlib.h>
 
 enum fault {
-    FAULT_CRASH, FAULT_CRASH_ALL, FAULT_PAUSE, FAULT_ISOLATE, FAULT_DEAF, FAULT_MUTE, FAULT_LINK,
-    FAULT_SPLIT, FAULT_HEAL, FAULT_LINK_DELAY, FAULT_STALL, FAULT_CORRUPT_LOG, FAULT_CORRUPT_STATE,
-    FAULT_WIPE, FAULT_WALL, FAULTS
+    FAULT_CRASH,
+    FAULT_CRASH_ALL,
+    FAULT_PAUSE,
+    FAULT_ISOLATE,
+    FAULT_DEAF,
+    FAULT_MUTE,
+    FAULT_LINK,
+    FAULT_SPLIT,
+    FAULT_HEAL,
+    FAULT_LINK_DELAY,
+    FAULT_STALL,
+    FAULT_CORRUPT_LOG,
+    FAULT_CORRUPT_STATE,
+    FAULT_WIPE,
+    FAULT_WALL,
+    FAULTS
 };
 
 enum { TIMEOUTS = 10 }; /* election timeouts within which I13 wants work done */
@@ -69,7 +82,8 @@ static void stress_promises(struct real_options *o, struct sim_random *r)
     o->mix[REAL_GET_STALE] = 100;
 }
 
-/* Once others have joined and the log is dropped, only the first node's state says that it is not alone. */
+/* Once others have joined and the log is dropped, only the first node's state says that it is not
+ * alone. */
 static bool is_founded_alone(const struct real_options *o)
 {
     return o->churn > 0 && o->first == 1 && o->log_keep == 1;
@@ -120,7 +134,7 @@ static void draw_options(struct real_world *w)
     if (w->seed >= SIM_WITNESS_SEED && (w->seed < SIM_UPGRADE_SEED || w->seed % 2 == 1))
         real_witness_options(w);
     real_store_options(w);
-    o->txns = w->seed % 3 == 2; /* not drawn: the other runs stay what they were */
+    o->txns = w->seed % 3 == 2;    /* not drawn: the other runs stay what they were */
     o->watches = w->seed % 5 == 3; /* the same */
     o->linger_ms = w->seed % 3 == 0 ? 0 : 1 + (uint32_t)(w->seed / 3 % 20);
     if (o->churn > 0) /* a member that is lost for good would have to be removed for good */
@@ -128,7 +142,8 @@ static void draw_options(struct real_world *w)
     if (is_founded_alone(o))
         o->weight[FAULT_CORRUPT_STATE] += 200;
     if (o->skewed_clocks || !o->check_quorum)
-        o->mix[REAL_GET_LEASE] = 0; /* a lease is promised for clocks within a tenth of each other */
+        o->mix[REAL_GET_LEASE] =
+            0; /* a lease is promised for clocks within a tenth of each other */
 }
 
 static void draw_machine(struct real_world *w)
@@ -164,12 +179,14 @@ static void begin(struct real_world *w)
     w->coverage[REAL_SKEWED_CLOCKS] += o->skewed_clocks;
     w->coverage[REAL_NO_PRE_VOTE] += !o->pre_vote;
     w->coverage[REAL_NO_CHECK_QUORUM] += !o->check_quorum;
-    TRACE("seed=%" PRIu64 " n=%u clients=%u keys=%u loss=%u duplicate=%u late=%u delay_us=%u log_us=%u "
-          "state_us=%u election_ms=%u-%u heartbeat_ms=%u pre_vote=%d check_quorum=%d wild_clocks=%d "
-          "safety_ms=%u flush_ms=%u lease_hunt=%d timeouts=%u",
-          w->seed, o->n, o->clients, o->keys, o->loss, o->duplicate, o->late, o->delay_us, o->log_us,
-          o->state_us, o->election_min_ms, o->election_max_ms, o->heartbeat_ms, o->pre_vote,
-          o->check_quorum, o->skewed_clocks, o->safety_ms, o->flush_ms, o->lease_stress, o->timeouts);
+    TRACE(
+        "seed=%" PRIu64
+        " n=%u clients=%u keys=%u loss=%u duplicate=%u late=%u delay_us=%u log_us=%u "
+        "state_us=%u election_ms=%u-%u heartbeat_ms=%u pre_vote=%d check_quorum=%d wild_clocks=%d "
+        "safety_ms=%u flush_ms=%u lease_hunt=%d timeouts=%u",
+        w->seed, o->n, o->clients, o->keys, o->loss, o->duplicate, o->late, o->delay_us, o->log_us,
+        o->state_us, o->election_min_ms, o->election_max_ms, o->heartbeat_ms, o->pre_vote,
+        o->check_quorum, o->skewed_clocks, o->safety_ms, o->flush_ms, o->lease_stress, o->timeouts);
     real_store_begin(w);
     real_versions_begin(w);
     real_nodes_start(w);
@@ -189,7 +206,8 @@ static void crash(struct real_world *w, uint32_t i)
     struct real_node *m = &w->node[i];
     if (!real_is_up(w, i))
         return;
-    size_t log = memory_disk_unwritten(m->disk, false), state = memory_disk_unwritten(m->disk, true);
+    size_t log = memory_disk_unwritten(m->disk, false),
+           state = memory_disk_unwritten(m->disk, true);
     bool keep = w->options.keep_writes;
     size_t kept_log = keep ? sim_below(&w->random, (uint32_t)log + 1) : 0;
     size_t kept_state = keep ? sim_below(&w->random, (uint32_t)state + 1) : 0;
@@ -213,8 +231,10 @@ static void pause_node(struct real_world *w, uint32_t i)
 
 static void cut_links(struct real_world *w, enum fault how, uint32_t victim)
 {
-    uint32_t n = w->options.n, other = sim_below(&w->random, n), half = (uint32_t)sim_draw(&w->random);
-    TRACE("%10" PRIu64 "  network: fault %d on n%u n%u", w->now_us, (int)how, victim + 1, other + 1);
+    uint32_t n = w->options.n, other = sim_below(&w->random, n),
+             half = (uint32_t)sim_draw(&w->random);
+    TRACE("%10" PRIu64 "  network: fault %d on n%u n%u", w->now_us, (int)how, victim + 1,
+          other + 1);
     for (uint32_t i = 0; i < n; i++) {
         if (how == FAULT_ISOLATE || how == FAULT_MUTE)
             w->cut[victim][i] = true;
@@ -340,7 +360,8 @@ static void inject_fault(struct real_world *w, enum fault fault, uint32_t i)
         cut_links(w, fault, i);
         break;
     case FAULT_ISOLATE:
-        for (uint32_t k = 0; k < w->options.n && w->options.lease_stress && w->options.timeouts > 1; k++)
+        for (uint32_t k = 0; k < w->options.n && w->options.lease_stress && w->options.timeouts > 1;
+             k++)
             if (k != i && sim_below(&w->random, 2) == 0)
                 crash(w, k); /* it must remember what it promised */
         cut_links(w, fault, i);
@@ -355,12 +376,14 @@ static void inject_random_fault(struct real_world *w)
     enum fault fault = pick_fault(w);
     int leader = real_leader(w);
     uint32_t i = sim_below(&w->random, w->options.n);
-    if (leader >= 0 && (sim_below(&w->random, 2) == 0 || (w->options.lease_stress && fault != FAULT_CRASH)))
+    if (leader >= 0 &&
+        (sim_below(&w->random, 2) == 0 || (w->options.lease_stress && fault != FAULT_CRASH)))
         i = (uint32_t)leader;
     inject_fault(w, fault, i);
     if (w->options.log_keep != UINT64_MAX)
         real_snapshot_fault(w, crash);
-    sim_heap_add(&w->heap, w->now_us + sim_below(&w->random, 2 * w->options.fault_us), REAL_FAULT, 0, 0, 0);
+    sim_heap_add(&w->heap, w->now_us + sim_below(&w->random, 2 * w->options.fault_us), REAL_FAULT,
+                 0, 0, 0);
 }
 
 /* ---- one thing happens */
@@ -522,14 +545,15 @@ static void take_minority_down(struct real_world *w)
     }
 }
 
-/* Without the quorum check, which only tests turn off, a deposed leader whose followers have all left
- * never steps down, and refuses pre-votes for ever. */
+/* Without the quorum check, which only tests turn off, a deposed leader whose followers have all
+ * left never steps down, and refuses pre-votes for ever. */
 static void restart_stale_leaders(struct real_world *w)
 {
     if (w->options.check_quorum || !w->options.pre_vote || w->options.churn == 0)
         return;
     for (uint32_t i = 0; i < w->options.n; i++)
-        if (real_is_up(w, i) && w->node[i].node->role == RAFT_LEADER && w->node[i].node->term < w->led)
+        if (real_is_up(w, i) && w->node[i].node->role == RAFT_LEADER &&
+            w->node[i].node->term < w->led)
             real_crash(w, i, 0, 0);
 }
 
@@ -680,11 +704,13 @@ static void must_refill(struct real_world *w)
     must_fill_up(w, 500);
     must_fill_up(w, 1);
     must_empty(w);
-    /* A preferred leader with a smaller disk returns, and does not yield again for the last 8 KiB (charge_limit.c). */
+    /* A preferred leader with a smaller disk returns, and does not yield again for the last 8 KiB
+     * (charge_limit.c). */
     bool has_preference = false;
     for (uint32_t i = 1; i < w->options.n; i++)
         has_preference |= w->node[i].priority != w->node[0].priority;
-    for (uint32_t i = has_preference ? 3 : 1; i < n && w->configured == members; i++) /* other voters, other disks */
+    for (uint32_t i = has_preference ? 3 : 1; i < n && w->configured == members;
+         i++) /* other voters, other disks */
         must_fill(w, REAL_FILL_BYTES, OK);
     w->coverage[REAL_REFILLS] += n > 1;
 }
@@ -784,7 +810,8 @@ void real_run_seed(uint64_t seed, uint64_t *coverage)
         real_clients_read_all(w);
         if (seed % 4 == 1)
             real_split_play(w, must_write);
-    } else { /* a change or a witness needs the lost disk: nobody leads, and no old state is served */
+    } else { /* a change or a witness needs the lost disk: nobody leads, and no old state is served
+              */
         for (uint64_t end = w->now_us + 5 * deadline_us(w) + 2500 * (uint64_t)w->options.timeout_ms;
              w->now_us < end && w->heap.n > 0;) /* all members may be lost */
             real_run_event(w);

@@ -113,8 +113,8 @@ static raft_index pending_install(const struct memory_disk *disk)
     return index > meta_number(disk, "applied_index") ? index : 0;
 }
 
-/* An installation sets entries aside exactly if they are not committed.  Here no member returns with an old
- * copy, so no state is set aside, as long as the term histories are complete. */
+/* An installation sets entries aside exactly if they are not committed.  Here no member returns
+ * with an old copy, so no state is set aside, as long as the term histories are complete. */
 static void check_set_aside(struct real_world *w, uint32_t i)
 {
     struct memory_disk *disk = w->node[i].disk;
@@ -129,19 +129,22 @@ static void check_set_aside(struct real_world *w, uint32_t i)
         return;
     MUST(!is_included && disk->erased.aside.what == SET_ASIDE_ENTRIES,
          "n%u sets aside what the snapshot includes, after entry %" PRIu64, i + 1, after.index);
-    MUST(after.index == 0 || w->entry[after.index].term == after.term, "n%u sets too few entries aside", i + 1);
+    MUST(after.index == 0 || w->entry[after.index].term == after.term,
+         "n%u sets too few entries aside", i + 1);
     w->coverage[REAL_ENTRIES_SET_ASIDE]++;
 }
 
-/* Only what the state on disk holds, or a verified snapshot that will replace it, may be dropped. */
+/* Only what the state on disk holds, or a verified snapshot that will replace it, may be dropped.
+ */
 void real_check_base(struct real_world *w, uint32_t i)
 {
     const struct real_node *m = &w->node[i];
     const struct memory_disk *disk = m->disk;
     raft_index applied = meta_number(disk, "applied_index"), pending = pending_install(disk);
-    MUST(disk->log.base <= applied || disk->damaged || (pending >= disk->log.base && disk->incoming.verified),
-         "the log of n%u begins behind entry %" PRIu64 ", its state on disk ends at entry %" PRIu64, i + 1,
-         disk->log.base, applied);
+    MUST(disk->log.base <= applied || disk->damaged ||
+             (pending >= disk->log.base && disk->incoming.verified),
+         "the log of n%u begins behind entry %" PRIu64 ", its state on disk ends at entry %" PRIu64,
+         i + 1, disk->log.base, applied);
     MUST(disk->log.base <= w->committed, "n%u has dropped entries that nobody committed", i + 1);
     check_set_aside(w, i);
 }

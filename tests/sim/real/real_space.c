@@ -3,10 +3,10 @@
  *
  * A node counts its reserves in pages, so pages of a few bytes scale them down.  The log has its
  * blocks from the start. */
-#include "src/node/space/space.h"
 #include "src/node/membership/configs.h"
 #include "src/node/peers.h"
 #include "src/node/requests/history_retention.h"
+#include "src/node/space/space.h"
 #include "tests/sim/mutants.h"
 #include "tests/sim/real/real.h"
 
@@ -22,10 +22,10 @@ enum {
 
 /* What holds for one state, until a restart or a snapshot. */
 struct bounds {
-    uint64_t charge_limit;  /* the highest that the node has promised */
-    uint64_t bytes;   /* the most that it may need, */
-    uint64_t charged; /* at this total; 0: not known yet */
-    bool cannot_grow; /* the node has known that since before it made its unsaved changes */
+    uint64_t charge_limit; /* the highest that the node has promised */
+    uint64_t bytes;        /* the most that it may need, */
+    uint64_t charged;      /* at this total; 0: not known yet */
+    bool cannot_grow;      /* the node has known that since before it made its unsaved changes */
 };
 
 static struct {
@@ -115,7 +115,7 @@ const struct real_filler *real_space_write(struct real_world *w, uint32_t value_
     static const char value[REAL_FILL_BYTES];
     char key[32];
     uint32_t i = sim_below(&all.dice, w->options.n);
-    all.filler = (struct real_filler) { .asked_us = w->now_us, .err = ERR_TIMEOUT };
+    all.filler = (struct real_filler){ .asked_us = w->now_us, .err = ERR_TIMEOUT };
     if (!real_is_up(w, i) || w->node[i].paused || (w->healed && !real_is_member(w, i)))
         return &all.filler;
     /* The leader cannot tell from a put that keeps the value how much it writes. */
@@ -124,20 +124,19 @@ const struct real_filler *real_space_write(struct real_world *w, uint32_t value_
              keeps_value ? all.next_key - sim_below(&all.dice, 8) : ++all.next_key);
     struct kv_op kv = { .type = KV_SET, .key = slice_text(key), .value = { value, value_bytes } };
     if (value_bytes == 0)
-        kv =
-            (struct kv_op) { .type = KV_DELETE, .scope = SCOPE_PREFIX, .key = slice_text("fill/") };
+        kv = (struct kv_op){ .type = KV_DELETE, .scope = SCOPE_PREFIX, .key = slice_text("fill/") };
     else if (keeps_value)
-        kv = (struct kv_op) { KV_SET, .key = kv.key, .keep_value = true,
-                              .condition = CONDITION_EXISTS };
+        kv = (struct kv_op){ KV_SET, .key = kv.key, .keep_value = true,
+                             .condition = CONDITION_EXISTS };
     struct request *request = memory_new(sizeof *request);
     request->asked_us = w->now_us;
     request->deletes = value_bytes == 0;
-    request->op = (struct op) { .type = OP_WRITE,
-                                .deadline_ms = real_local_ms(&w->node[i]) +
-                                               (w->healed ? 3000 : w->options.timeout_ms),
-                                .write.command = command_encode_program(&kv, 1),
-                                .done = on_answer,
-                                .user = request };
+    request->op = (struct op){ .type = OP_WRITE,
+                               .deadline_ms = real_local_ms(&w->node[i]) +
+                                              (w->healed ? 3000 : w->options.timeout_ms),
+                               .write.command = command_encode_program(&kv, 1),
+                               .done = on_answer,
+                               .user = request };
     all.filler.is_waiting = true;
     TRACE("%10" PRIu64 "  the filler writes %u bytes on n%u", w->now_us, value_bytes, i + 1);
     real_submit_op(w, i, &request->op);
@@ -178,7 +177,7 @@ void real_space_heal(struct real_world *w)
 
 void real_space_started(uint32_t i)
 {
-    all.bounds[i] = (struct bounds) { 0 };
+    all.bounds[i] = (struct bounds){ 0 };
 }
 
 void real_space_promised(uint32_t i, uint64_t charge_limit)
@@ -198,7 +197,8 @@ void real_space_committed(struct real_world *w, const struct record *record)
         promises += all.promised[i] >= command.charge_limit;
     w->coverage[REAL_CHARGE_LIMITS]++;
     MUST(promises > (w->options.churn > 0 ? 0 : w->options.n / 2),
-         "I25: only %u nodes have promised the charge limit of entry %" PRIu64, promises, record->index);
+         "I25: only %u nodes have promised the charge limit of entry %" PRIu64, promises,
+         record->index);
 }
 
 static void check_account(struct real_world *w, uint32_t i)
@@ -234,8 +234,8 @@ static void check_file(struct real_world *w, uint32_t i)
     bounds->charged = durable.charged;
 }
 
-/* Beyond its own charge limit a real node takes the disk's reserve, or its flush waits until the other
- * program has made room. */
+/* Beyond its own charge limit a real node takes the disk's reserve, or its flush waits until the
+ * other program has made room. */
 static void grow_file(struct memory_disk *disk, uint64_t *taken)
 {
     uint64_t growth = excess(disk->state_bytes, disk->state_file.allocated_bytes);
@@ -251,11 +251,12 @@ static bool knows_of_space(const struct node *node)
     uint32_t n = 1;
     for (uint32_t k = 0; k < current->members.n; k++) {
         const struct peer *peer = peers_find(node, current->members.at[k].id);
-        n += peer != NULL && current->members.at[k].voter && node_now(node) < peer->report_valid_until_ms &&
+        n += peer != NULL && current->members.at[k].voter &&
+             node_now(node) < peer->report_valid_until_ms &&
              peer->report.space.free_bytes >= plenty;
     }
-    return space_last_sample(node)->report.free_bytes >= plenty && n > configs_voters(current) / 2 &&
-           configs_copies(current) > 2;
+    return space_last_sample(node)->report.free_bytes >= plenty &&
+           n > configs_voters(current) / 2 && configs_copies(current) > 2;
 }
 
 /* A report takes effect one turn after it arrives. */
@@ -267,7 +268,8 @@ static void check_history(struct real_world *w, uint32_t i)
     all.was_full |= status.no_space && node->role == RAFT_LEADER;
     all.wanted = max_u64(all.wanted, space_last_sample(node)->report.wanted_bytes);
     bool compacted_early = retention_compacted_early(node), knows = knows_of_space(node);
-    MUST(!compacted_early || all.compacted_early[i] || all.was_full || !knows || !all.knew_of_space[i],
+    MUST(!compacted_early || all.compacted_early[i] || all.was_full || !knows ||
+             !all.knew_of_space[i],
          "I25: n%u compacts the history early for a minority", i + 1);
     all.compacted_early[i] = compacted_early;
     all.knew_of_space[i] = knows;

@@ -12,8 +12,17 @@
 
 #include <inttypes.h>
 
-enum scene { SCENE_LOST, SCENE_SUDDEN, SCENE_PARTITION, SCENE_IN_PLACE, SCENE_ELSEWHERE, SCENE_OLDER, SCENE_UNRELATED, SCENES,
-             SCENE_LIE };
+enum scene {
+    SCENE_LOST,
+    SCENE_SUDDEN,
+    SCENE_PARTITION,
+    SCENE_IN_PLACE,
+    SCENE_ELSEWHERE,
+    SCENE_OLDER,
+    SCENE_UNRELATED,
+    SCENES,
+    SCENE_LIE
+};
 
 #define FOUNDED_MS UINT64_C(1800000000000)
 
@@ -55,7 +64,8 @@ static void wake(void *arg)
     (void)arg;
 }
 
-static void drop(struct network *network, raft_id to, enum lane lane, bool answer, struct blob *frame)
+static void drop(struct network *network, raft_id to, enum lane lane, bool answer,
+                 struct blob *frame)
 {
     (void)network, (void)to, (void)lane, (void)answer;
     blob_unref(frame);
@@ -68,7 +78,8 @@ static void copy_state(struct memory_disk *from, bool with_members)
     for (enum state_table table = 0; table < STATE_TABLES; table++)
         for (struct memory_row *row = memory_table_first(&from->tables[table]); row != NULL;
              row = memory_table_next(row))
-            if (value_load(table, row->key, slice_of(row->stored, row->stored_size), &content) == OK)
+            if (value_load(table, row->key, slice_of(row->stored, row->stored_size), &content) ==
+                OK)
                 memory_table_set(second.disk, table, row->key, content);
     for (size_t i = 0; !with_members && i < sizeof membership / sizeof membership[0]; i++)
         memory_table_delete(second.disk, TABLE_META, slice_text(membership[i]));
@@ -78,8 +89,11 @@ static void copy_state(struct memory_disk *from, bool with_members)
 static void append(enum raft_kind kind, struct blob *payload)
 {
     struct memory_disk *disk = second.disk;
-    const struct record record = { .index = disk->log.last + 1, .term = disk->term, .kind = kind,
-                                   .time_ms = FOUNDED_MS, .payload = blob_slice(payload) };
+    const struct record record = { .index = disk->log.last + 1,
+                                   .term = disk->term,
+                                   .kind = kind,
+                                   .time_ms = FOUNDED_MS,
+                                   .payload = blob_slice(payload) };
     struct blob *bytes = record_encode(&record);
     memory_log_append(&disk->log, record.index, blob_slice(bytes));
     blob_unref(bytes);
@@ -96,9 +110,10 @@ static void recover(struct memory_disk *from)
     for (raft_index i = from->log.first; i <= from->log.last; i++)
         memory_log_append(&disk->log, i, blob_slice(memory_log_at(&from->log, i)));
     disk->term = from->term + 1;
-    alone.members.at[0] = (struct raft_member){
-        .id = disk->identity.id, .incarnation = raft_incarnation_of(disk->identity.incarnation), .voter = true
-    };
+    alone.members.at[0] =
+        (struct raft_member){ .id = disk->identity.id,
+                              .incarnation = raft_incarnation_of(disk->identity.incarnation),
+                              .voter = true };
     memcpy(alone.raft_addr[0], disk->identity.raft_addr, sizeof alone.raft_addr[0]);
     append(RAFT_MEMBERS, configuration_encode(&alone));
     disk->identity.recovered_at = disk->log.last;
@@ -117,20 +132,32 @@ static void start_second(struct real_world *w)
     static const struct storage_options storage = { .wake = wake };
     static struct node_config config;
     static struct network_ops ops;
-    const struct node_host host = { .now_ms = now_ms, .now_us = now_us, .wall_ms = wall_ms, .wake = wake };
+    const struct node_host host = {
+        .now_ms = now_ms, .now_us = now_us, .wall_ms = wall_ms, .wake = wake
+    };
     char message[STORAGE_MESSAGE_MAX];
     ops = *w->node[0].network.ops;
     ops.send = drop;
     second.network.ops = &ops;
-    config = (struct node_config){ .identity = second.disk->identity, .n_members = 1, .bootstraps = true,
-                                   .election_min_ms = 100, .election_max_ms = 200, .heartbeat_ms = 20,
-                                   .batch_entries = 64, .flush_ms = 1000, .cache_bytes = 1 << 20,
-                                   .log_keep = UINT64_MAX, .history_bytes = UINT64_MAX, .seed = w->seed };
+    config = (struct node_config){ .identity = second.disk->identity,
+                                   .n_members = 1,
+                                   .bootstraps = true,
+                                   .election_min_ms = 100,
+                                   .election_max_ms = 200,
+                                   .heartbeat_ms = 20,
+                                   .batch_entries = 64,
+                                   .flush_ms = 1000,
+                                   .cache_bytes = 1 << 20,
+                                   .log_keep = UINT64_MAX,
+                                   .history_bytes = UINT64_MAX,
+                                   .seed = w->seed };
     strcpy(config.http_addr, "second.sim:8000");
     config.members[0].id = config.identity.id;
-    memcpy(config.members[0].raft_addr, config.identity.raft_addr, sizeof config.members[0].raft_addr);
-    MUST(node_new(&config, &host, log_memory_open(second.disk, &storage), state_memory_open(second.disk, &storage),
-                  NULL, &second.network, &second.node, message) == OK,
+    memcpy(config.members[0].raft_addr, config.identity.raft_addr,
+           sizeof config.members[0].raft_addr);
+    MUST(node_new(&config, &host, log_memory_open(second.disk, &storage),
+                  state_memory_open(second.disk, &storage), NULL, &second.network, &second.node,
+                  message) == OK,
          "I28: the second cluster does not start: %s", message);
     for (int i = 0; second.node->role != RAFT_LEADER || node_is_catching_up(second.node); i++) {
         MUST(i < 10000, "I28: the second cluster does not serve");
@@ -147,7 +174,8 @@ static void found_second(struct real_world *w, struct lineage lineage)
     struct identity identity = m->identity;
     struct raft_position flushed = { statemachine_durable(m->node->sm), 0 };
     flushed.term = raft_term_at(m->node->raft, flushed.index);
-    bool has_backup = flushed.term != 0 && !statemachine_sealed(m->node->sm) && !real_has_unfinished_entry(m->disk);
+    bool has_backup = flushed.term != 0 && !statemachine_sealed(m->node->sm) &&
+                      !real_has_unfinished_entry(m->disk);
     bool restores = has_backup && sim_below(&w->random, 2) == 0;
     real_crash(w, second.slot, 0, 0);
     TRACE("%10" PRIu64 "  scene %d: n%u is %s", w->now_us, (int)second.scene, second.slot + 1,
@@ -190,9 +218,11 @@ bool real_split_answers(struct real_world *w, const struct real_packet *packet)
         return false;
     const struct node *sender = w->node[packet->from].node;
     struct network_events events = node_network_events(second.node);
-    MUST(envelope_decode(blob_slice(packet->body), &envelope, &error) == OK, "a bad envelope: %s", error);
+    MUST(envelope_decode(blob_slice(packet->body), &envelope, &error) == OK, "a bad envelope: %s",
+         error);
     envelope.raft_addr = w->peers[packet->from].raft_addr;
-    MUST(events.on_body(events.arg, &envelope, packet->body, slice_of("", 0), why) == VERDICT_REFUSED,
+    MUST(events.on_body(events.arg, &envelope, packet->body, slice_of("", 0), why) ==
+             VERDICT_REFUSED,
          "I28: the second cluster accepts n%u", packet->from + 1);
     if (sender == NULL)
         return true;
@@ -205,8 +235,10 @@ bool real_split_answers(struct real_world *w, const struct real_packet *packet)
 
 void real_split_fenced(struct real_node *m, const char *raft_addr)
 {
-    MUST(second.scene <= SCENE_PARTITION || (second.scene == SCENE_LIE && m->self == second.deceived),
-         "I28: n%u is fenced for a cluster at %s that has not replaced its own", m->self + 1, raft_addr);
+    MUST(second.scene <= SCENE_PARTITION ||
+             (second.scene == SCENE_LIE && m->self == second.deceived),
+         "I28: n%u is fenced for a cluster at %s that has not replaced its own", m->self + 1,
+         raft_addr);
 }
 
 static bool is_old_member(uint32_t members, uint32_t i)
@@ -226,7 +258,8 @@ static void pass_lost(struct real_world *w, uint64_t us)
             const struct node *node = w->node[i].node;
             struct member_view *view = &second.old[i];
             view->abstains &= node != NULL;
-            MUST(!view->abstains || node->vote == 0 || (node->term == view->term && node->vote == view->vote),
+            MUST(!view->abstains || node->vote == 0 ||
+                     (node->term == view->term && node->vote == view->vote),
                  "I28: n%u votes after it has met the second cluster", i + 1);
         }
     }
@@ -316,7 +349,8 @@ static void end_fences(struct real_world *w, uint32_t members, uint64_t stop_us)
         real_restart(w, second.slot);
         pass(w, stop_us);
         for (uint32_t i = 0; i < w->options.n; i++)
-            MUST(!is_fenced(w, i), "I28: n%u stays fenced although the replaced member is back", i + 1);
+            MUST(!is_fenced(w, i), "I28: n%u stays fenced although the replaced member is back",
+                 i + 1);
         return;
     }
     crash_all(w);
@@ -398,7 +432,10 @@ static uint32_t whole_cluster(const struct real_world *w, const struct node *lea
             return 0;
         bits |= 1u << i;
     }
-    return configs_voters(configs_current(leader)) >= 3 && configs_copies(configs_current(leader)) >= 2 ? bits : 0;
+    return configs_voters(configs_current(leader)) >= 3 &&
+                   configs_copies(configs_current(leader)) >= 2
+               ? bits
+               : 0;
 }
 
 void real_split_play(struct real_world *w, void (*must_write)(struct real_world *))
@@ -406,7 +443,8 @@ void real_split_play(struct real_world *w, void (*must_write)(struct real_world 
     const struct real_options *o = &w->options;
     pass(w, 2500000); /* a witness gets the roster, and the leader has lasted */
     int leader = real_leader(w);
-    uint32_t members = leader >= 0 && real_members_settled(w) ? whole_cluster(w, w->node[leader].node) : 0;
+    uint32_t members =
+        leader >= 0 && real_members_settled(w) ? whole_cluster(w, w->node[leader].node) : 0;
     /* On the other machines an election may legitimately be overdue. */
     if (members == 0 || !o->pre_vote || !o->check_quorum || o->small_disks || o->timeouts > 1 ||
         machine_slowness(&w->machine) > 1 || w->machine.hiccups > 0)
@@ -415,15 +453,18 @@ void real_split_play(struct real_world *w, void (*must_write)(struct real_world 
         second.slot = sim_below(&w->random, o->n);
     while ((int)second.slot == leader || real_is_witness(w, second.slot) ||
            !configs_is_voter(w->node[leader].node, w->peers[second.slot].id));
-    second.scene = (enum scene)sim_below(&w->random, sim_below(&w->random, 2) == 0 ? SCENE_ELSEWHERE : SCENES);
+    second.scene =
+        (enum scene)sim_below(&w->random, sim_below(&w->random, 2) == 0 ? SCENE_ELSEWHERE : SCENES);
     if (configs_voters(configs_current(w->node[leader].node)) >= 5 && sim_below(&w->random, 2) == 0)
         second.scene = SCENE_LIE;
-    bool has_right_clock = second.scene != SCENE_PARTITION && second.scene != SCENE_LIE && sim_below(&w->random, 2) == 0;
+    bool has_right_clock = second.scene != SCENE_PARTITION && second.scene != SCENE_LIE &&
+                           sim_below(&w->random, 2) == 0;
     struct lineage old = identity_lineage(&w->node[leader].identity);
     bool is_ignored = second.scene > SCENE_IN_PLACE && second.scene != SCENE_LIE;
     bool restarts = second.scene == SCENE_LOST || is_ignored;
     if (second.scene == SCENE_OLDER || (restarts && sim_below(&w->random, 2) == 0))
-        old = (struct lineage){ 4711, 1000 }; /* from its next start, it is itself a recovered one */
+        old =
+            (struct lineage){ 4711, 1000 }; /* from its next start, it is itself a recovered one */
     for (uint32_t i = 0; i < o->n; i++) {
         w->node[i].disk->identity.lineage = old;
         if (!(members >> i & 1))
@@ -434,7 +475,8 @@ void real_split_play(struct real_world *w, void (*must_write)(struct real_world 
     if (second.scene == SCENE_OLDER)
         lineage.founded_ms = old.founded_ms - 1;
     found_second(w, lineage);
-    uint64_t stop_us = 1000 * node_election_ms(w->node[leader].node) + 2500000; /* and two reports */
+    uint64_t stop_us =
+        1000 * node_election_ms(w->node[leader].node) + 2500000; /* and two reports */
     if (second.scene == SCENE_LOST)
         play_lost(w, members, stop_us);
     else if (second.scene == SCENE_SUDDEN)

@@ -1,8 +1,9 @@
 /* real_store.c - the multi-version store under pressure, and its model.
  *
- * The model (tests/statemachine/model/kv_model.h) applies each entry when it is first committed, and forgets
- * nothing.  So it knows the result of every entry and the answer to every read, on any node.  This
- * file compares the nodes' state machines with it; real_programs.c does so for their answers. */
+ * The model (tests/statemachine/model/kv_model.h) applies each entry when it is first committed,
+ * and forgets nothing.  So it knows the result of every entry and the answer to every read, on any
+ * node.  This file compares the nodes' state machines with it; real_programs.c does so for their
+ * answers. */
 #include "tests/sim/real/real_store.h"
 
 #include <inttypes.h>
@@ -58,7 +59,8 @@ void real_store_configure(const struct real_world *w, struct node_config *config
 void real_store_heal(struct real_world *w)
 {
     w->options.quota = 0;
-    if (machine_commit_us(&w->machine) > 1000) /* a flush for every few changes would take too long */
+    if (machine_commit_us(&w->machine) >
+        1000) /* a flush for every few changes would take too long */
         w->options.cache_bytes = LARGE_CACHE;
     for (uint32_t i = 0; i < w->options.n; i++) {
         if (!real_is_up(w, i))
@@ -123,8 +125,8 @@ void real_store_committed(struct real_world *w, const struct record *record)
         count_entry(w, &command, compacted);
     }
     store->after[++store->last] =
-        (struct real_entry) { result, store->model.revision, store->model.compacted,
-                              store->model.data_bytes, store->model.charged };
+        (struct real_entry){ result, store->model.revision, store->model.compacted,
+                             store->model.data_bytes, store->model.charged };
 }
 
 bool real_store_refused(raft_index index)
@@ -212,13 +214,17 @@ void real_store_turn(struct real_world *w, uint32_t i)
     if (!w->options.programs || m->corrupted)
         return;
     const struct observed before = observed[i];
-    const struct observed now = { m->boot_id, true, statemachine_is_applying(sm),
-                                  statemachine_is_sweeping(sm), statemachine_applied(sm),
-                                  statemachine_readable(sm), statemachine_horizon(sm) };
+    const struct observed now = { m->boot_id,
+                                  true,
+                                  statemachine_is_applying(sm),
+                                  statemachine_is_sweeping(sm),
+                                  statemachine_applied(sm),
+                                  statemachine_readable(sm),
+                                  statemachine_horizon(sm) };
     bool restarted = !before.started || before.boot_id != now.boot_id;
     bool shows_early = now.readable > now.applied && now.readable != before.readable;
-    bool swept = !restarted && !now.was_sweeping &&
-                 (before.was_sweeping || now.horizon > before.horizon);
+    bool swept =
+        !restarted && !now.was_sweeping && (before.was_sweeping || now.horizon > before.horizon);
     observed[i] = now;
     if (!restarted && !swept && now.readable == before.readable && now.applied == before.applied &&
         now.was_applying == before.was_applying && now.horizon == before.horizon)

@@ -41,7 +41,8 @@ static void install(struct real_world *w, uint32_t i, bool next)
         return;
     if (real_is_up(w, i)) {
         real_crash(w, i, 0, 0);
-        sim_heap_add(&w->heap, w->now_us + sim_below(&w->random, 20000), REAL_RESTART, i, m->boot_id, 0);
+        sim_heap_add(&w->heap, w->now_us + sim_below(&w->random, 20000), REAL_RESTART, i,
+                     m->boot_id, 0);
     }
     TRACE("%10" PRIu64 "  n%u gets the %s program", w->now_us, i + 1, next ? "next" : "old");
     versions.node[i].runs_next = next;
@@ -108,10 +109,13 @@ void real_versions_next(struct real_world *w)
         struct blob *command = command_encode_program(NULL, 0);
         command->data[0] = COMMAND_NEXT;
         if (choice < 15) {
-            submit(w, i, (struct op){ .type = OP_WRITE, .write.command = command,
-                                      .user = versions.committed ? &versions : NULL });
+            submit(w, i,
+                   (struct op){ .type = OP_WRITE,
+                                .write.command = command,
+                                .user = versions.committed ? &versions : NULL });
         } else { /* only the leader checks a node's own writes */
-            writes_submit_own(w->node[i].node, command, real_local_ms(&w->node[i]) + w->options.timeout_ms, NULL, NULL);
+            writes_submit_own(w->node[i].node, command,
+                              real_local_ms(&w->node[i]) + w->options.timeout_ms, NULL, NULL);
             real_turn(w, i);
         }
     }
@@ -131,29 +135,37 @@ void real_versions_turn(struct real_world *w, uint32_t i)
 {
     const struct node *node = w->node[i].node;
     const struct raft_members *members = &configs_current(node)->members;
-    MUST(node->unknown.index == 0 || versions.proposed, "I29: n%u gets an entry that its program lacks", i + 1);
+    MUST(node->unknown.index == 0 || versions.proposed,
+         "I29: n%u gets an entry that its program lacks", i + 1);
     w->coverage[REAL_LATE_DOWNGRADES] += node->unknown.index != 0;
     versions.node[i].needs_next |= members->version == NEXT;
     if (members->version != NEXT || versions.proposed)
         return;
     versions.proposed = true;
-    MUST(versions.asked || configs_last_index(node) == 1, "I29: the cluster version rises by itself");
+    MUST(versions.asked || configs_last_index(node) == 1,
+         "I29: the cluster version rises by itself");
     for (uint32_t k = 0; k < members->n; k++)
-        MUST(real_exists(w, members->at[k].id) && versions.node[real_slot(w, members->at[k].id)].ran_next,
-             "I29: the cluster version rises, but %016" PRIx64 " has never supported it", members->at[k].id);
+        MUST(real_exists(w, members->at[k].id) &&
+                 versions.node[real_slot(w, members->at[k].id)].ran_next,
+             "I29: the cluster version rises, but %016" PRIx64 " has never supported it",
+             members->at[k].id);
 }
 
 void real_versions_committed(struct real_world *w, const struct record *record)
 {
     static struct configuration configuration;
-    if (record->kind == RAFT_MEMBERS && configuration_decode(record->payload, &configuration) == OK) {
-        MUST(configuration.members.version == NEXT || !versions.committed, "I29: the cluster version falls");
-        w->coverage[REAL_FINALIZED] += configuration.members.version == NEXT && !versions.committed && record->index > 1;
+    if (record->kind == RAFT_MEMBERS &&
+        configuration_decode(record->payload, &configuration) == OK) {
+        MUST(configuration.members.version == NEXT || !versions.committed,
+             "I29: the cluster version falls");
+        w->coverage[REAL_FINALIZED] +=
+            configuration.members.version == NEXT && !versions.committed && record->index > 1;
         versions.committed = configuration.members.version == NEXT;
     }
     if (record->kind != RAFT_DATA || !command_has_type(record->payload, COMMAND_NEXT))
         return;
-    MUST(versions.committed, "I29: entry %" PRIu64 " has a command of the next version", record->index);
+    MUST(versions.committed, "I29: entry %" PRIu64 " has a command of the next version",
+         record->index);
     w->coverage[REAL_NEXT_COMMITTED]++;
 }
 

@@ -1,7 +1,9 @@
-/* real_watches.c - clients that watch, and go on at another node now and then, or when theirs fails.
+/* real_watches.c - clients that watch, and go on at another node now and then, or when theirs
+ * fails.
  *
- * Some watch all keys.  Each revision changes something, so each must come, once and in order (I20), and the same to all of
- * them.  Others watch a single key: they must get just those revisions in which the others saw it change. */
+ * Some watch all keys.  Each revision changes something, so each must come, once and in order
+ * (I20), and the same to all of them.  Others watch a single key: they must get just those
+ * revisions in which the others saw it change. */
 #include "tests/sim/real/real.h"
 
 #include <inttypes.h>
@@ -16,9 +18,10 @@ static struct {
 
 /* What is known of each revision. */
 static struct {
-    uint64_t hash;              /* of its changes; 0: not seen yet */
+    uint64_t hash; /* of its changes; 0: not seen yet */
     bool touched[REAL_KEYS_MAX];
-    bool claimed[REAL_KEYS_MAX], claim[REAL_KEYS_MAX]; /* a watcher of that key has passed it: it was changed, or not */
+    bool claimed[REAL_KEYS_MAX],
+        claim[REAL_KEYS_MAX]; /* a watcher of that key has passed it: it was changed, or not */
 } truth[REAL_LOG_MAX];
 
 struct query {
@@ -55,14 +58,15 @@ static uint64_t next_revision(const struct real_world *w, const struct kv_page *
     return revision;
 }
 
-static void see_revision(struct real_world *w, const struct query *query, uint64_t revision, uint64_t hash,
-                         const bool touched[REAL_KEYS_MAX])
+static void see_revision(struct real_world *w, const struct query *query, uint64_t revision,
+                         uint64_t hash, const bool touched[REAL_KEYS_MAX])
 {
     uint64_t *next = &watchers[query->client_id].next;
-    MUST(revision == *next, "I20: n%u reports revision %" PRIu64 " to a watcher that expects %" PRIu64,
+    MUST(revision == *next,
+         "I20: n%u reports revision %" PRIu64 " to a watcher that expects %" PRIu64,
          query->node + 1, revision, *next);
-    MUST(truth[revision].hash == 0 || truth[revision].hash == hash, "I20: n%u reports other changes in revision %" PRIu64,
-         query->node + 1, revision);
+    MUST(truth[revision].hash == 0 || truth[revision].hash == hash,
+         "I20: n%u reports other changes in revision %" PRIu64, query->node + 1, revision);
     truth[revision].hash = hash;
     memcpy(truth[revision].touched, touched, sizeof truth[revision].touched);
     for (uint32_t k = 0; k < w->options.keys; k++)
@@ -75,7 +79,8 @@ static void see_all(struct real_world *w, const struct query *query)
 {
     bool touched[REAL_KEYS_MAX];
     uint64_t revision, hash;
-    for (size_t at = 0; (revision = next_revision(w, &query->op.watch.changes, &at, &hash, touched)) != 0;)
+    for (size_t at = 0;
+         (revision = next_revision(w, &query->op.watch.changes, &at, &hash, touched)) != 0;)
         see_revision(w, query, revision, hash, touched);
 }
 
@@ -87,14 +92,16 @@ static void see_key(struct real_world *w, const struct query *query, uint64_t fr
     bool touched[REAL_KEYS_MAX];
     size_t at = 0;
     uint64_t hash, changed = next_revision(w, page, &at, &hash, touched);
-    for (uint64_t revision = from; revision < query->watch.next.revision && revision < REAL_LOG_MAX; revision++) {
+    for (uint64_t revision = from; revision < query->watch.next.revision && revision < REAL_LOG_MAX;
+         revision++) {
         truth[revision].claimed[key] = true;
         truth[revision].claim[key] = changed == revision;
         if (changed == revision)
             changed = next_revision(w, page, &at, &hash, touched);
         compare(w, revision, key);
     }
-    MUST(changed == 0, "I20: n%u repeats a revision, or reports one that it has passed", query->node + 1);
+    MUST(changed == 0, "I20: n%u repeats a revision, or reports one that it has passed",
+         query->node + 1);
 }
 
 static void plan_next(struct real_world *w, uint32_t client_id)
@@ -115,12 +122,15 @@ static void done(struct op *op)
             see_all(w, query);
         else
             see_key(w, query, from, query->client_id % w->options.keys);
-        MUST(watch->next.revision >= from, "I20: n%u goes back to revision %" PRIu64, query->node + 1, watch->next.revision);
-        MUST(query->client_id >= ALL_KEYS || watch->next.revision == *next, "I20: n%u has passed revision %" PRIu64 " without reporting it",
-             query->node + 1, *next);
+        MUST(watch->next.revision >= from, "I20: n%u goes back to revision %" PRIu64,
+             query->node + 1, watch->next.revision);
+        MUST(query->client_id >= ALL_KEYS || watch->next.revision == *next,
+             "I20: n%u has passed revision %" PRIu64 " without reporting it", query->node + 1,
+             *next);
         *next = watch->next.revision;
     } else if (!m->dying && m->boot_id == query->boot_id && op->err == ERR_COMPACTED) {
-        MUST(op->watch.oldest > from, "I20: n%u has revision %" PRIu64 " and refuses it", query->node + 1, from);
+        MUST(op->watch.oldest > from, "I20: n%u has revision %" PRIu64 " and refuses it",
+             query->node + 1, from);
         *next = op->watch.oldest;
         w->coverage[REAL_WATCHES_COMPACTED]++;
     }
@@ -147,14 +157,19 @@ void real_watches_next(struct real_world *w, uint32_t client_id)
         return;
     const char *key = w->key[client_id % w->options.keys];
     struct query *query = memory_new(sizeof *query);
-    *query = (struct query){ .node = node, .boot_id = w->node[node].boot_id, .client_id = client_id };
+    *query =
+        (struct query){ .node = node, .boot_id = w->node[node].boot_id, .client_id = client_id };
     query->watch.next.revision = watchers[client_id].next;
     if (client_id >= ALL_KEYS) { /* a key ends before the same with a zero behind it */
         query->watch.lower = slice_text(key);
         query->watch.upper = slice_of(key, strlen(key) + 1);
     }
-    query->op = (struct op){ .type = OP_WATCH, .done = done, .user = query, .watch.cursor = &query->watch,
-                            .deadline_ms = real_local_ms(&w->node[node]) + sim_between(&w->random, 10, 1000) };
+    query->op = (struct op){ .type = OP_WATCH,
+                             .done = done,
+                             .user = query,
+                             .watch.cursor = &query->watch,
+                             .deadline_ms = real_local_ms(&w->node[node]) +
+                                            sim_between(&w->random, 10, 1000) };
     watchers[client_id].busy = true;
     real_submit_op(w, node, &query->op);
 }

@@ -5,7 +5,8 @@
 
 #include <inttypes.h>
 
-/* The last first member is one, unless a change has to bring the first.  The last spare is another. */
+/* The last first member is one, unless a change has to bring the first.  The last spare is another.
+ */
 void real_witness_options(struct real_world *w)
 {
     struct real_options *o = &w->options;
@@ -27,12 +28,14 @@ bool real_has_mark(const struct real_node *m, raft_index index, raft_term term)
            !raft_is_before(mark, (struct raft_position){ index, term });
 }
 
-void real_witness_check_frame(struct real_world *w, const struct node *sender, const struct frame *frame)
+void real_witness_check_frame(struct real_world *w, const struct node *sender,
+                              const struct frame *frame)
 {
     const struct raft_msg *msg = &frame->raft.msg;
-    MUST(frame->type != FRAME_SNAPSHOT_CHUNK && frame->type != FRAME_FORWARD &&
-             (frame->type != FRAME_RAFT || (msg->type != RAFT_APPEND && msg->type != RAFT_SNAPSHOT)),
-         "I27: a witness is sent data");
+    MUST(
+        frame->type != FRAME_SNAPSHOT_CHUNK && frame->type != FRAME_FORWARD &&
+            (frame->type != FRAME_RAFT || (msg->type != RAFT_APPEND && msg->type != RAFT_SNAPSHOT)),
+        "I27: a witness is sent data");
     if (frame->type != FRAME_RAFT || (msg->type != RAFT_MARK && msg->type != RAFT_HEARTBEAT))
         return;
     struct raft_position mark = { msg->mark.index, msg->term };
@@ -69,7 +72,8 @@ bool real_waits_for_marked_entry(const struct real_world *w)
 /* The voting witness of a cluster in which all voters run and any one may fail; else NULL. */
 static const struct node *witness_of_whole_cluster(const struct real_world *w)
 {
-    const struct node *witness = NULL, *leader = real_leader(w) >= 0 ? w->node[real_leader(w)].node : NULL;
+    const struct node *witness = NULL,
+                      *leader = real_leader(w) >= 0 ? w->node[real_leader(w)].node : NULL;
     if (leader == NULL || !real_members_settled(w) || configs_copies(configs_current(leader)) < 2)
         return NULL;
     for (uint32_t i = 0; i < w->options.n; i++) {
@@ -90,7 +94,8 @@ static bool is_at_rest(const struct real_world *w, const struct node *witness)
            configs_last_index(witness) == configs_last_index(leader);
 }
 
-void real_must_fail_over(struct real_world *w, uint64_t patience_us, void (*must_write)(struct real_world *))
+void real_must_fail_over(struct real_world *w, uint64_t patience_us,
+                         void (*must_write)(struct real_world *))
 {
     const struct node *witness;
     if (w->machine.hiccups > 0 || w->options.small_disks) /* these are faults that never end */
@@ -109,7 +114,8 @@ void real_must_fail_over(struct real_world *w, uint64_t patience_us, void (*must
     w->calm = false;
     if ((witness = witness_of_whole_cluster(w)) == NULL || !is_at_rest(w, witness))
         return; /* a learner was promoted, or a node was late */
-    uint32_t victim = sim_below(&w->random, 2) == 0 ? (uint32_t)real_leader(w) : sim_below(&w->random, w->options.n);
+    uint32_t victim = sim_below(&w->random, 2) == 0 ? (uint32_t)real_leader(w)
+                                                    : sim_below(&w->random, w->options.n);
     if (!real_is_up(w, victim))
         return;
     w->coverage[REAL_FAILOVERS]++;

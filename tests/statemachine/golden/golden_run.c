@@ -55,7 +55,9 @@ static void apply(enum raft_kind kind, struct blob *payload)
         machine_flush_if_needed(&run.m);
         machine_crash(&run.m, 0);
     }
-    const struct record entry = { index, run.term, kind, run.time_ms, blob_slice(payload), run.cost };
+    const struct record entry = {
+        index, run.term, kind, run.time_ms, blob_slice(payload), run.cost
+    };
     unsigned char header[RECORD_HEADER_SIZE];
     record_encode_header(&entry, header); /* its checksum covers the payload */
     run.commands = checksum(run.commands, slice_of(header, sizeof header));
@@ -95,7 +97,8 @@ void run_configure(uint32_t members)
 {
     struct configuration c = { .members = { .n = members, .version = run.version } };
     for (uint32_t i = 0; i < members; i++) {
-        c.members.at[i] = (struct raft_member){ .id = i + 1, .voter = i < 3, .incarnation = i + 11 };
+        c.members.at[i] =
+            (struct raft_member){ .id = i + 1, .voter = i < 3, .incarnation = i + 11 };
         snprintf(c.raft_addr[i], sizeof c.raft_addr[i], "node%u:9001", i + 1);
     }
     apply(RAFT_MEMBERS, configuration_encode(&c));
@@ -103,7 +106,10 @@ void run_configure(uint32_t members)
 
 void run_begin(uint16_t version, bool is_restless)
 {
-    run = (struct run){ .version = version, .is_restless = is_restless, .random = 1, .term = 1,
+    run = (struct run){ .version = version,
+                        .is_restless = is_restless,
+                        .random = 1,
+                        .term = 1,
                         .time_ms = 1800000000000 };
     machine_init(&run.m);
     run_configure(3);
@@ -121,10 +127,30 @@ static enum err add_row(void *arg, struct slice key, struct slice row)
 static uint64_t checksum_of_rows(void)
 {
     static const char *const names[] = {
-        "format", "cluster_version", "applied_index", "applied_term", "revision", "revision_time_ms", "keys",
-        "data_bytes", "prepaid_bytes", "charged_bytes", "window", "quota", "appended_bytes",
-        "compacted", "compacted_bytes", "compacted_time_ms", "digest", "meta_digest", "puts_digest",
-        "configuration", "removed", "timeline", "import", "last_backup_ms",
+        "format",
+        "cluster_version",
+        "applied_index",
+        "applied_term",
+        "revision",
+        "revision_time_ms",
+        "keys",
+        "data_bytes",
+        "prepaid_bytes",
+        "charged_bytes",
+        "window",
+        "quota",
+        "appended_bytes",
+        "compacted",
+        "compacted_bytes",
+        "compacted_time_ms",
+        "digest",
+        "meta_digest",
+        "puts_digest",
+        "configuration",
+        "removed",
+        "timeline",
+        "import",
+        "last_backup_ms",
     };
     struct tables *tables = &run.m.sm->mvcc.tables;
     struct slice text;
@@ -161,8 +187,10 @@ void run_end(char summary[SUMMARY_MAX])
 {
     FILE *out = fmemopen(summary, SUMMARY_MAX, "w");
     print_outcomes(out);
-    fprintf(out, "\ncommands %016" PRIx64 "\nresults %016" PRIx64 "\ncharges %016" PRIx64 "\nwork %016" PRIx64
-                 "\ndigests %016" PRIx64 "\n", run.commands, run.results, run.charges, run.reads, run.digests);
+    fprintf(out,
+            "\ncommands %016" PRIx64 "\nresults %016" PRIx64 "\ncharges %016" PRIx64
+            "\nwork %016" PRIx64 "\ndigests %016" PRIx64 "\n",
+            run.commands, run.results, run.charges, run.reads, run.digests);
     if (statemachine_applied(run.m.sm) < 100000) { /* else it would double the time of the test */
         machine_flush_if_needed(&run.m);
         expect_verified(&run.m);

@@ -37,8 +37,8 @@ void run_end(char summary[SUMMARY_MAX]);
 struct scene {
     const char *name;
     void (*play)(void);
-    uint16_t since;  /* the first cluster version that plays it */
-    bool is_large;   /* too large for a restless run */
+    uint16_t since; /* the first cluster version that plays it */
+    bool is_large;  /* too large for a restless run */
 };
 extern const struct scene scenes[];
 extern const int n_scenes;

@@ -1,15 +1,16 @@
 /* scenes.c - the commands of the golden test.
  *
- * A scene that a released version plays never changes: add another, with a later `since`.  So limits
- * appear here as numbers, not by their names, and nothing is shared with other tests.  No expression
- * draws two random numbers, because compilers evaluate them in different orders. */
+ * A scene that a released version plays never changes: add another, with a later `since`.  So
+ * limits appear here as numbers, not by their names, and nothing is shared with other tests.  No
+ * expression draws two random numbers, because compilers evaluate them in different orders. */
 #include "golden_run.h"
 
 #include <holdfast/checksum.h>
 #include <holdfast/command_auth.h>
 #include <holdfast/command_header.h>
 
-#define PICK_OF(type, ...) (((const type[]){ __VA_ARGS__ })[below(sizeof((const type[]){ __VA_ARGS__ }) / sizeof(type))])
+#define PICK_OF(type, ...) \
+    (((const type[]){ __VA_ARGS__ })[below(sizeof((const type[]){ __VA_ARGS__ }) / sizeof(type))])
 #define PICK(...) PICK_OF(uint32_t, __VA_ARGS__)
 
 enum { KIB = 1024, MIB = 1024 * KIB, KEYS = 24, NAMES = 5 };
@@ -47,14 +48,16 @@ static enum err run_repeated(struct kv_op op, uint32_t n)
 /* These take the command. */
 static struct blob *as_user(uint64_t token, uint32_t generation, struct blob *command)
 {
-    struct blob *with = command != NULL ? command_encode_as_user(token, generation, blob_slice(command)) : NULL;
+    struct blob *with =
+        command != NULL ? command_encode_as_user(token, generation, blob_slice(command)) : NULL;
     blob_unref(command);
     return with;
 }
 
 static struct blob *idempotent(struct idempotency idempotency, struct blob *command)
 {
-    struct blob *with = command != NULL ? command_encode_idempotent(&idempotency, blob_slice(command)) : NULL;
+    struct blob *with =
+        command != NULL ? command_encode_idempotent(&idempotency, blob_slice(command)) : NULL;
     blob_unref(command);
     return with;
 }
@@ -68,10 +71,12 @@ static struct slice numbered(const char *prefix, uint64_t number, size_t size)
     return slice_of(text, size > used ? size : used);
 }
 
-static void put_many(const char *prefix, uint32_t from, uint32_t to, size_t key_size, size_t value_size)
+static void put_many(const char *prefix, uint32_t from, uint32_t to, size_t key_size,
+                     size_t value_size)
 {
     for (uint32_t i = from; i < to; i++)
-        run_op((struct kv_op){ .type = KV_SET, .key = numbered(prefix, i, key_size), .value = bytes(value_size) });
+        run_op((struct kv_op){
+            .type = KV_SET, .key = numbered(prefix, i, key_size), .value = bytes(value_size) });
 }
 
 /* ---- random commands */
@@ -80,7 +85,8 @@ static struct slice any_key(void)
 {
     static char keys[KEYS][1000];
     uint64_t i = below(KEYS);
-    snprintf(keys[i], sizeof keys[i], "%c/%0*u", (char)('a' + i % 3), i < KEYS - 3 ? 1 : 900, (unsigned)i);
+    snprintf(keys[i], sizeof keys[i], "%c/%0*u", (char)('a' + i % 3), i < KEYS - 3 ? 1 : 900,
+             (unsigned)i);
     return slice_text(keys[i]);
 }
 
@@ -98,7 +104,8 @@ static struct slice any_name(void)
 
 static struct slice any_value(void)
 {
-    static const char *const texts[] = { "", "9", "10", "-3", "007", " 1", "text", "9223372036854775807" };
+    static const char *const texts[] = { "",    "9",  "10",   "-3",
+                                         "007", " 1", "text", "9223372036854775807" };
     return one_in(8) ? bytes(PICK(300, 2000, 5000, 40000)) : slice_text(texts[below(8)]);
 }
 
@@ -120,7 +127,8 @@ static struct kv_op any_guard(void)
 {
     struct kv_op op = { .type = KV_GUARD };
     choose_scope(&op);
-    op.aspect = PICK(ASPECT_EXISTS, ASPECT_VALUE, ASPECT_REVISION, ASPECT_CREATE_REVISION, ASPECT_VERSION, ASPECT_LEASE);
+    op.aspect = PICK(ASPECT_EXISTS, ASPECT_VALUE, ASPECT_REVISION, ASPECT_CREATE_REVISION,
+                     ASPECT_VERSION, ASPECT_LEASE);
     op.relation = op.aspect == ASPECT_EXISTS ? RELATION_EQ : RELATION_EQ + below(6);
     op.holds_if_empty = op.scope != SCOPE_KEY && one_in(2);
     if (op.aspect == ASPECT_VALUE)
@@ -146,7 +154,8 @@ static void choose_put(struct kv_op *op)
 
 static struct kv_op any_step(void)
 {
-    struct kv_op op = { .type = PICK(KV_SET, KV_SET, KV_SET, KV_SET, KV_ADD, KV_DELETE, KV_GET, KV_GET) };
+    struct kv_op op = { .type = PICK(KV_SET, KV_SET, KV_SET, KV_SET, KV_ADD, KV_DELETE, KV_GET,
+                                     KV_GET) };
     op.key = any_key();
     if (op.type == KV_SET)
         choose_put(&op);
@@ -174,10 +183,12 @@ static struct blob *any_program(void)
         revert.dry_run = one_in(3);
         return command_encode_program(&revert, 1);
     }
-    uint32_t n_if = one_in(2) ? below(3) : 0, n_then = 1 + below(3), n_else = n_if > 0 ? below(3) : 0;
+    uint32_t n_if = one_in(2) ? below(3) : 0, n_then = 1 + below(3),
+             n_else = n_if > 0 ? below(3) : 0;
     for (uint32_t i = 0; i < n_if + n_then + n_else; i++)
         ops[i] = i < n_if ? any_guard() : any_step();
-    return n_if > 0 ? command_encode_txn(ops, n_if, n_then, n_else) : command_encode_program(ops, n_then);
+    return n_if > 0 ? command_encode_txn(ops, n_if, n_then, n_else)
+                    : command_encode_program(ops, n_then);
 }
 
 static struct blob *any_lease_command(void)
@@ -205,7 +216,8 @@ static struct blob *any_lease_command(void)
 
 static struct auth_permission any_permission(void)
 {
-    struct auth_permission p = { .scope = PICK(GRANT_KEY, GRANT_PREFIX, GRANT_PREFIX, GRANT_RANGE, GRANT_ADMIN) };
+    struct auth_permission p = { .scope = PICK(GRANT_KEY, GRANT_PREFIX, GRANT_PREFIX, GRANT_RANGE,
+                                               GRANT_ADMIN) };
     if (p.scope == GRANT_ADMIN) {
         p.areas = 1 + below(15);
         return p;
@@ -264,7 +276,8 @@ static struct blob *any_auth_command(void)
 
 static struct blob *any_other_command(void)
 {
-    struct member_info member = { 1 + below(5), slice_text("name"), slice_text("moved:1"), slice_text("host:2") };
+    struct member_info member = { 1 + below(5), slice_text("name"), slice_text("moved:1"),
+                                  slice_text("host:2") };
     uint64_t kind = below(12);
     return kind == 0   ? command_encode_backup_verified()
            : kind == 1 ? command_encode_jump(PICK_OF(uint64_t, 0, 99999999999999))
@@ -289,7 +302,9 @@ static struct blob *any_command(void)
     run.time_ms = run.time_ms + below(500) - 50; /* a leader's clock may go back */
     run.term += one_in(50);
     run.cost = PICK(NOT_EXPENSIVE, NOT_EXPENSIVE, EXPENSIVE_RESULTS, EXPENSIVE_READS);
-    return one_in(25) ? any_other_command() : one_in(7) ? any_lease_command() : maybe_idempotent(any_program());
+    return one_in(25)  ? any_other_command()
+           : one_in(7) ? any_lease_command()
+                       : maybe_idempotent(any_program());
 }
 
 /* ---- scenes */
@@ -307,8 +322,11 @@ static void charge_limit_and_quota(void)
 {
     for (int i = 0; i < 3000; i++) {
         struct state_account account = statemachine_account(run.m.sm);
-        uint64_t charge_limit = account.charged + below(40000), quota = one_in(2) ? account.data_bytes + below(600) : 0;
-        run_command(i % 20 == 0 ? command_encode_limits(charge_limit, quota) : one_in(10) ? any_role() : any_command());
+        uint64_t charge_limit = account.charged + below(40000),
+                 quota = one_in(2) ? account.data_bytes + below(600) : 0;
+        run_command(i % 20 == 0  ? command_encode_limits(charge_limit, quota)
+                    : one_in(10) ? any_role()
+                                 : any_command());
     }
     /* Stored results may exceed the charge limit by a fixed amount. */
     run_command(command_encode_limits(0, 0));
@@ -317,13 +335,15 @@ static void charge_limit_and_quota(void)
         for (uint32_t j = 0; j < 20 * i; j++) {
             for (uint32_t k = 0; k < i; k++)
                 ops[k] = op_delete("absent");
-            run_command(idempotent((struct idempotency){ numbered("full", 1000 * i + j, 64), .window_ms = 60000 },
-                                   command_encode_program(ops, i)));
+            run_command(idempotent(
+                (struct idempotency){ numbered("full", 1000 * i + j, 64), .window_ms = 60000 },
+                command_encode_program(ops, i)));
         }
     }
     for (uint32_t i = 0; i < 2000; i++)
-        run_command(idempotent((struct idempotency){ numbered("fuller", i, 64), .window_ms = 60000 },
-                               command_encode_program(ops, 1)));
+        run_command(
+            idempotent((struct idempotency){ numbered("fuller", i, 64), .window_ms = 60000 },
+                       command_encode_program(ops, 1)));
 }
 
 static void permissions(void)
@@ -333,14 +353,17 @@ static void permissions(void)
         struct blob *command = is_admin ? any_auth_command() : any_command();
         uint64_t token = is_admin && !one_in(4) ? 0 : below(NAMES + 1);
         uint32_t generation = token != 0 ? PICK(0, 1, UINT32_MAX, UINT32_MAX) : 0;
-        bool has_header = command != NULL && command->data[0] != COMMAND_ANNOUNCE && command->data[0] != COMMAND_TIME;
+        bool has_header = command != NULL && command->data[0] != COMMAND_ANNOUNCE &&
+                          command->data[0] != COMMAND_TIME;
         run_command(has_header && !one_in(8) ? as_user(token, generation, command) : command);
     }
 }
 
-static void import_step(enum import_action action, uint64_t session, uint64_t revision, struct kv_page *items)
+static void import_step(enum import_action action, uint64_t session, uint64_t revision,
+                        struct kv_page *items)
 {
-    run_command(command_encode_import(&(struct import_step){ action, session, 7, revision, kv_page_slice(items) }));
+    run_command(command_encode_import(
+        &(struct import_step){ action, session, 7, revision, kv_page_slice(items) }));
     kv_page_clear(items);
 }
 
@@ -385,7 +408,8 @@ static void sizes(void)
 {
     for (size_t size = 1; size <= 8192; size += size < 1000 ? 1 : 31) {
         run_op((struct kv_op){ .type = KV_SET, .key = bytes(size) });
-        run_op((struct kv_op){ .type = KV_SET, .key = bytes(size), .value = bytes(size), .lease = 1, .ttl_ms = 1000 });
+        run_op((struct kv_op){
+            .type = KV_SET, .key = bytes(size), .value = bytes(size), .lease = 1, .ttl_ms = 1000 });
         run_op((struct kv_op){ .type = KV_DELETE, .key = bytes(size) });
     }
     for (size_t size = 0; size < 100 * KIB; size += size < 2200 ? 1 : size / 16)
@@ -399,39 +423,53 @@ static void limits(void)
     for (uint32_t more = 0; more <= 1; more++) {
         run_op((struct kv_op){ .type = KV_SET, .key = bytes(8192 + more) });
         run_op((struct kv_op){ .type = KV_SET, .key = bytes(1), .value = bytes(10 * MIB + more) });
-        run_op((struct kv_op){ .type = KV_GET, .scope = SCOPE_PREFIX, .key = slice_text("k"), .number = 1000 + more });
+        run_op((struct kv_op){
+            .type = KV_GET, .scope = SCOPE_PREFIX, .key = slice_text("k"), .number = 1000 + more });
         run_repeated(op_set("a", "1"), 1025 + more);
         run_repeated(op_delete_prefix("absent"), 256 + more);
         run_command(command_encode_lease(&(struct lease_info){ .id = 1, .ttl_ms = 1000 - more }));
-        run_command(command_encode_lease(&(struct lease_info){ .id = 2, .ttl_ms = 9000000000000 + more }));
-        run_command(idempotent((struct idempotency){ numbered("", 0, 64 + more), .window_ms = 1 }, program_of(op_get("a"))));
-        run_command(idempotent((struct idempotency){ slice_text("i"), .window_ms = 604800000 + more }, program_of(op_get("a"))));
+        run_command(
+            command_encode_lease(&(struct lease_info){ .id = 2, .ttl_ms = 9000000000000 + more }));
+        run_command(idempotent((struct idempotency){ numbered("", 0, 64 + more), .window_ms = 1 },
+                               program_of(op_get("a"))));
+        run_command(
+            idempotent((struct idempotency){ slice_text("i"), .window_ms = 604800000 + more },
+                       program_of(op_get("a"))));
     }
     for (uint32_t more = 0; more <= 1; more++) { /* results of 11 MiB */
-        run_op((struct kv_op){ .type = KV_SET, .key = bytes(2), .value = bytes(MIB - 3 - 2 * KV_ITEM_OVERHEAD + more) });
+        run_op((struct kv_op){ .type = KV_SET,
+                               .key = bytes(2),
+                               .value = bytes(MIB - 3 - 2 * KV_ITEM_OVERHEAD + more) });
         ops[0] = (struct kv_op){ .type = KV_GET, .key = bytes(1) };
         ops[1] = (struct kv_op){ .type = KV_GET, .key = bytes(2) };
         run_command(command_encode_program(ops, 2));
     }
     uint64_t before = statemachine_revision(run.m.sm);
     run_op(op_delete_prefix("k"));
-    run_op((struct kv_op){ .type = KV_REVERT, .scope = SCOPE_PREFIX, .key = slice_text("k"), .as_of = before });
+    run_op((struct kv_op){
+        .type = KV_REVERT, .scope = SCOPE_PREFIX, .key = slice_text("k"), .as_of = before });
     for (uint32_t i = 0; i < 4097; i++) {
         struct auth_role role = { .name = numbered("role", i, 0) };
         run_command(command_encode_role(&role));
     }
     for (uint32_t i = 0; i < 4097; i++)
-        run_command(command_encode_token(&(struct auth_token){ .id = i + 1, .name = numbered("token", i, 0), .digest = { 1 } }));
+        run_command(command_encode_token(
+            &(struct auth_token){ .id = i + 1, .name = numbered("token", i, 0), .digest = { 1 } }));
     for (uint32_t i = 0; i < 65; i++)
-        run_command(command_encode_edit(&(struct auth_edit){ EDIT_GRANT_PERMISSION, .role = slice_text("role000001"),
+        run_command(command_encode_edit(&(struct auth_edit){
+            EDIT_GRANT_PERMISSION, .role = slice_text("role000001"),
             .permission = { GRANT_KEY, ACCESS_READ, .key = numbered("k", i, 0) } }));
     for (uint32_t i = 0; i < 17; i++)
-        run_command(command_encode_edit(&(struct auth_edit){ EDIT_GRANT_ROLE, slice_text("token000001"), .role = numbered("role", i, 0) }));
+        run_command(command_encode_edit(&(struct auth_edit){
+            EDIT_GRANT_ROLE, slice_text("token000001"), .role = numbered("role", i, 0) }));
 }
 
 static void work_limits(void)
 {
-    struct kv_op guard = { .type = KV_GUARD, .scope = SCOPE_PREFIX, .key = slice_text("k"), .aspect = ASPECT_VERSION,
+    struct kv_op guard = { .type = KV_GUARD,
+                           .scope = SCOPE_PREFIX,
+                           .key = slice_text("k"),
+                           .aspect = ASPECT_VERSION,
                            .relation = RELATION_GT };
     put_many("k", 0, 1020, 0, 0);
     run.cost = NOT_EXPENSIVE;
@@ -440,8 +478,10 @@ static void work_limits(void)
         run_op(guard);
     }
     for (uint64_t limit = 200; limit < 210; limit++)
-        run_op((struct kv_op){ .type = KV_GET, .scope = SCOPE_PREFIX, .key = slice_text("k"), .number = limit });
-    for (size_t size = 64 * KIB; size < 64 * KIB + 128; size += 8) { /* the retry of a large result */
+        run_op((struct kv_op){
+            .type = KV_GET, .scope = SCOPE_PREFIX, .key = slice_text("k"), .number = limit });
+    for (size_t size = 64 * KIB; size < 64 * KIB + 128;
+         size += 8) { /* the retry of a large result */
         const struct idempotency retry = { .key = numbered("large", size, 0), .window_ms = 60000 };
         run_op((struct kv_op){ .type = KV_SET, .key = slice_text("v"), .value = bytes(size) });
         run.cost = EXPENSIVE_RESULTS;
@@ -453,7 +493,10 @@ static void work_limits(void)
         run_op((struct kv_op){ .type = KV_SET, .key = slice_text("v"), .value = bytes(size) });
         run_op(op_get("v"));
         run_op((struct kv_op){ .type = KV_GET, .key = slice_text("v"), .deferrable = true });
-        run_op((struct kv_op){ .type = KV_SET, .key = slice_text("v"), .condition = CONDITION_EXISTS, .keep_value = true });
+        run_op((struct kv_op){ .type = KV_SET,
+                               .key = slice_text("v"),
+                               .condition = CONDITION_EXISTS,
+                               .keep_value = true });
     }
     run_op(op_delete_prefix("k"));
     run.cost = EXPENSIVE_READS;
@@ -466,8 +509,11 @@ static void work_limits(void)
 static void add_identities(uint64_t n)
 {
     for (uint64_t id = 1; id <= n; id++)
-        run_command(command_encode_token(&(struct auth_token){ .id = id, .name = numbered("client", id, 0), .digest = { 1 },
-                                                               .n_roles = 1, .roles = { slice_text("root") } }));
+        run_command(command_encode_token(&(struct auth_token){ .id = id,
+                                                               .name = numbered("client", id, 0),
+                                                               .digest = { 1 },
+                                                               .n_roles = 1,
+                                                               .roles = { slice_text("root") } }));
 }
 
 /* One client after the other takes what it can get. */
@@ -489,12 +535,14 @@ static struct blob *grant(uint64_t number)
 
 static struct blob *small_result(uint64_t number)
 {
-    return idempotent((struct idempotency){ numbered("", number, 0), .window_ms = 1000 }, command_encode_program(ops, 0));
+    return idempotent((struct idempotency){ numbered("", number, 0), .window_ms = 1000 },
+                      command_encode_program(ops, 0));
 }
 
 static struct blob *large_result(uint64_t number)
 {
-    return idempotent((struct idempotency){ numbered("", number, 0), .window_ms = 1000 }, program_of(op_get("k000000")));
+    return idempotent((struct idempotency){ numbered("", number, 0), .window_ms = 1000 },
+                      program_of(op_get("k000000")));
 }
 
 static void sharing_leases(void)
@@ -523,12 +571,14 @@ static void invalid_commands(void)
     struct kv_page items = { 0 };
     for (int i = 0; i < 400; i++) {
         struct blob *command = i == 0       ? command_encode_limits(1, 1)
-                               : i == 1     ? command_encode_import(&(struct import_step){ IMPORT_BEGIN, 1, 1, 1, kv_page_slice(&items) })
+                               : i == 1     ? command_encode_import(&(struct import_step){
+                                              IMPORT_BEGIN, 1, 1, 1, kv_page_slice(&items) })
                                : i % 4 == 0 ? any_auth_command()
                                : i % 8 == 1 ? any_other_command()
                                : i % 8 == 2 ? any_lease_command()
                                             : any_command();
-        for (size_t at = 0; command != NULL && command->size < 200 && at < command->size && at < 24; at++) {
+        for (size_t at = 0; command != NULL && command->size < 200 && at < command->size && at < 24;
+             at++) {
             unsigned char valid[256], original = command->data[at];
             for (unsigned byte = 0; byte < 256; byte++) {
                 command->data[at] = (unsigned char)byte;
@@ -583,7 +633,8 @@ static void queues(void)
     for (int i = 0; i < 3000; i++) {
         struct blob *command = one_in(3) ? any_command() : maybe_idempotent(any_queue_program());
         bool is_program = command != NULL && command->data[0] == COMMAND_PROGRAM;
-        run_command(is_program && one_in(3) ? as_user(1 + below(NAMES), UINT32_MAX, command) : command);
+        run_command(is_program && one_in(3) ? as_user(1 + below(NAMES), UINT32_MAX, command)
+                                            : command);
         if (one_in(10))
             run_command(one_in(2) ? any_role() : any_token());
     }
@@ -592,7 +643,9 @@ static void queues(void)
 static void long_programs(void)
 {
     struct kv_op append = { .type = KV_APPEND, .scope = SCOPE_PREFIX, .key = slice_text("k") };
-    struct kv_op claim = { .type = KV_POP, .scope = SCOPE_PREFIX, .key = append.key, .to = slice_text("c"), .lease = 1 };
+    struct kv_op claim = {
+        .type = KV_POP, .scope = SCOPE_PREFIX, .key = append.key, .to = slice_text("c"), .lease = 1
+    };
     run_repeated(append, 10242);
     run_repeated(append, 10241);
     for (size_t size = 8166; size <= 8167; size++)
@@ -604,7 +657,11 @@ static void long_programs(void)
     run.cost = EXPENSIVE_READS;
     run_repeated(claim, 257);
     for (uint32_t i = 0; i < 10241; i++) /* each has a lease of its own */
-        ops[i] = (struct kv_op){ .type = KV_APPEND, .scope = SCOPE_PREFIX, .key = slice_text("t"), .lease = 2 + i, .ttl_ms = 1000 };
+        ops[i] = (struct kv_op){ .type = KV_APPEND,
+                                 .scope = SCOPE_PREFIX,
+                                 .key = slice_text("t"),
+                                 .lease = 2 + i,
+                                 .ttl_ms = 1000 };
     run_command(command_encode_program(ops, 10241));
     run_op(op_delete_prefix("t"));
     for (uint32_t i = 0; i < 10241; i++) /* a trial whose searches exceed the limit */
@@ -623,32 +680,43 @@ static void times_to_live(void)
         else if (kind == 1)
             run_command(any_command());
         else if (kind < 4)
-            run_op((struct kv_op){ .type = KV_SET, .key = key, .value = slice_text("1"), .lease = 1000 + i, .ttl_ms = ttl_ms });
+            run_op((struct kv_op){ .type = KV_SET,
+                                   .key = key,
+                                   .value = slice_text("1"),
+                                   .lease = 1000 + i,
+                                   .ttl_ms = ttl_ms });
         else if (kind < 6)
             run_op((struct kv_op){ .type = KV_TOUCH, .key = key, .ttl_ms = ttl_ms });
         else
-            run_op((struct kv_op){ .type = kind == 6 ? KV_SET : KV_ADD, .key = key, .keep_lease = true });
+            run_op((struct kv_op){
+                .type = kind == 6 ? KV_SET : KV_ADD, .key = key, .keep_lease = true });
     }
 }
 
 /* Claims, and the results of deletes, with the limits ever further below the totals. */
 static void overdrafts(void)
 {
-    struct kv_op append = { .type = KV_APPEND, .scope = SCOPE_PREFIX, .key = slice_text("k"), .value = bytes(400) };
+    struct kv_op append = {
+        .type = KV_APPEND, .scope = SCOPE_PREFIX, .key = slice_text("k"), .value = bytes(400)
+    };
     struct kv_op pop = { .type = KV_POP, .scope = SCOPE_PREFIX, .key = append.key };
-    struct kv_op claim = { .type = KV_POP, .scope = SCOPE_PREFIX, .key = append.key, .to = slice_text("c"), .lease = 1 };
+    struct kv_op claim = {
+        .type = KV_POP, .scope = SCOPE_PREFIX, .key = append.key, .to = slice_text("c"), .lease = 1
+    };
     run_command(grant(1));
     for (int i = 0; i < 2; i++)
         run_repeated(append, 8000);
     run_command(command_encode_limits(0, 0));
     for (uint32_t i = 0; i < 600; i++) /* the first results are stored at any limit */
-        run_command(idempotent((struct idempotency){ numbered("first", i, 64), .window_ms = 3600000 },
-                               command_encode_program(&pop, 1)));
+        run_command(
+            idempotent((struct idempotency){ numbered("first", i, 64), .window_ms = 3600000 },
+                       command_encode_program(&pop, 1)));
     for (uint32_t i = 0; i < 256; i++) {
         struct state_account account = statemachine_account(run.m.sm);
         run_command(command_encode_limits(account.charged - 6 * MIB - i * 8 * KIB, 0));
-        run_command(idempotent((struct idempotency){ numbered("later", i, 64), .window_ms = 3600000 },
-                               command_encode_program(&pop, 1)));
+        run_command(
+            idempotent((struct idempotency){ numbered("later", i, 64), .window_ms = 3600000 },
+                       command_encode_program(&pop, 1)));
         run_op(claim);
         run_command(command_encode_limits(UINT64_MAX, account.data_bytes - i * 2 * KIB));
         run_op(claim);

@@ -4,8 +4,8 @@
  * cluster_version_N.txt.  If it does not, a node of the previous release would compute something
  * else from the same log.  Make the change depend on a new version (cluster_version.h).
  *
- * With HOLDFAST_REWRITE=1 a missing file is written.  An existing one is never replaced, and that of
- * a released version must never be removed. */
+ * With HOLDFAST_REWRITE=1 a missing file is written.  An existing one is never replaced, and that
+ * of a released version must never be removed. */
 #include "golden_run.h"
 #include "tests/support/test.h"
 
@@ -31,10 +31,12 @@ static void play_all(uint16_t version, FILE *out)
         play(scene, version, false, summary);
         if (!scene->is_large) {
             play(scene, version, true, restless);
-            ck_assert_msg(strncmp(summary, restless, strlen(restless)) == 0, "%s depends on slices, flushes, sweeps or restarts:\n%s\n%s",
-                          scene->name, summary, restless);
+            ck_assert_msg(strncmp(summary, restless, strlen(restless)) == 0,
+                          "%s depends on slices, flushes, sweeps or restarts:\n%s\n%s", scene->name,
+                          summary, restless);
         }
-        for (char *line = strtok_r(summary, "\n", &rest); line != NULL; line = strtok_r(NULL, "\n", &rest))
+        for (char *line = strtok_r(summary, "\n", &rest); line != NULL;
+             line = strtok_r(NULL, "\n", &rest))
             fprintf(out, "%s: %s\n", scene->name, line);
     }
 }
@@ -42,7 +44,8 @@ static void play_all(uint16_t version, FILE *out)
 static void expect_each_type_applied(void)
 {
     for (int type = 1; type < COMMAND_TYPES; type++)
-        ck_assert_msg(applied_types[type] || type == COMMAND_HEADER || type == COMMAND_UNUSED || type == COMMAND_KEEP_LEASE,
+        ck_assert_msg(applied_types[type] || type == COMMAND_HEADER || type == COMMAND_UNUSED ||
+                          type == COMMAND_KEEP_LEASE,
                       "no scene has a command of type %d: add one to scenes.c", type);
 }
 
@@ -51,7 +54,10 @@ static void compare(const char *path, char *found)
     char line[SUMMARY_MAX], *rest;
     unsigned differences = 0;
     FILE *file = fopen(path, "r");
-    ck_assert_msg(file != NULL, "%s is missing; write it with: HOLDFAST_REWRITE=1 tests/statemachine/golden/test_golden", path);
+    ck_assert_msg(
+        file != NULL,
+        "%s is missing; write it with: HOLDFAST_REWRITE=1 tests/statemachine/golden/test_golden",
+        path);
     for (char *is = strtok_r(found, "\n", &rest);; is = strtok_r(NULL, "\n", &rest)) {
         if (fgets(line, sizeof line, file) == NULL)
             line[0] = '\0';
@@ -62,7 +68,8 @@ static void compare(const char *path, char *found)
             break;
     }
     fclose(file);
-    ck_assert_msg(differences == 0, "the lines above differ from %s: this change needs a new cluster version", path);
+    ck_assert_msg(differences == 0,
+                  "the lines above differ from %s: this change needs a new cluster version", path);
 }
 
 TEST_SETTINGS(.timeout_s = 900);
@@ -72,8 +79,10 @@ TEST(each_cluster_version_computes_what_it_always_has)
     static char found[FILE_MAX];
     char path[4096];
     const char *top = getenv("top_srcdir");
-    for (uint16_t version = CLUSTER_VERSION_FIRST; version <= cluster_version_supported(); version++) {
-        snprintf(path, sizeof path, "%s/tests/statemachine/golden/cluster_version_%u.txt", top != NULL ? top : "..", version);
+    for (uint16_t version = CLUSTER_VERSION_FIRST; version <= cluster_version_supported();
+         version++) {
+        snprintf(path, sizeof path, "%s/tests/statemachine/golden/cluster_version_%u.txt",
+                 top != NULL ? top : "..", version);
         FILE *out = fmemopen(found, sizeof found, "w");
         play_all(version, out);
         fclose(out);

@@ -38,7 +38,8 @@ static const char *describe(bool exists, const struct kv_item *item, char out[16
     if (!exists)
         return "nothing";
     uint64_t start = big_endian_get(item->key.data, MIN(item->key.size, 4));
-    snprintf(out, 160, "key %" PRIx64 " of %zu bytes, revision %" PRIu64 ", created %" PRIu64
+    snprintf(out, 160,
+             "key %" PRIx64 " of %zu bytes, revision %" PRIu64 ", created %" PRIu64
              ", version %" PRIu64 ", lease %" PRIu64 ", %zu of %" PRIu32 " value bytes",
              start, item->key.size, item->revision, item->create_revision, item->version,
              item->lease, item->value.size, item->value_size);
@@ -273,7 +274,8 @@ static bool step_program(struct checked_read *read, struct model *model, struct 
     }
     enum err err = statemachine_query(sm, read->run, command, work, &got, &done);
     uint64_t revision = read->view.revision - 1;
-    read->compacted = err == ERR_COMPACTED && oldest_read(command, revision) < statemachine_horizon(sm);
+    read->compacted =
+        err == ERR_COMPACTED && oldest_read(command, revision) < statemachine_horizon(sm);
     if (read->compacted)
         return false;
     EXPECT_EQ(err, OK);
@@ -409,7 +411,8 @@ void check_everything(struct model *model, struct statemachine *sm)
         { READ_LIST, .view = latest, .query.descending = true },
         { READ_LIST, .view = kv_view_at(MAX(statemachine_horizon(sm), 1)) },
         { READ_CHANGES, .view = { MAX(statemachine_horizon(sm), 1), 0 },
-          .changes = { .previous_from = 1, .bytes_max = SIZE_MAX,
+          .changes = { .previous_from = 1,
+                       .bytes_max = SIZE_MAX,
                        .revision_bytes_max = SIZE_MAX } },
     };
     for (size_t i = 0; i < sizeof reads / sizeof reads[0]; i++) {

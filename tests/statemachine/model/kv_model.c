@@ -15,7 +15,7 @@
 
 void model_init(struct model *model)
 {
-    *model = (struct model) { .revision = 1, .charge_limit = CHARGE_LIMIT_UNSET };
+    *model = (struct model){ .revision = 1, .charge_limit = CHARGE_LIMIT_UNSET };
 }
 
 void model_fini(struct model *model)
@@ -91,7 +91,8 @@ static struct slice entry_of(const struct list_query *query, struct slice key, b
 {
     *is_folder = query->delimiter.size > 0 && slice_has_prefix(key, query->prefix);
     for (size_t at = query->prefix.size; *is_folder && at < key.size; at++)
-        if (slice_has_prefix(slice_of((const char *)key.data + at, key.size - at), query->delimiter))
+        if (slice_has_prefix(slice_of((const char *)key.data + at, key.size - at),
+                             query->delimiter))
             return slice_of(key.data, at + query->delimiter.size);
     *is_folder = false;
     return key;
@@ -102,7 +103,8 @@ static bool query_selects(const struct list_query *query, struct slice key)
     bool is_folder;
     if (!slice_has_prefix(key, query->prefix) || !kv_range_contains(query->start, query->end, key))
         return false;
-    int order = slice_compare(entry_of(query, key, &is_folder), entry_of(query, query->after, &is_folder));
+    int order =
+        slice_compare(entry_of(query, key, &is_folder), entry_of(query, query->after, &is_folder));
     return (query->after.size == 0 || (query->descending ? order < 0 : order > 0)) &&
            (query->reader == NULL || auth_allows_key(query->reader, ACCESS_READ, key)) &&
            model_matches(query->match, key);
@@ -127,7 +129,8 @@ struct list_result model_list(const struct model *model, struct kv_position view
         if (query->keys_only)
             item.value = slice_of(NULL, 0);
         size_t size = result.items.size + KV_ITEM_OVERHEAD + item.key.size + item.value.size;
-        result.more = !query->count_only && result.n > 0 && (result.n == query->limit || size > bytes_max);
+        result.more =
+            !query->count_only && result.n > 0 && (result.n == query->limit || size > bytes_max);
         if (result.more)
             break;
         if (!query->count_only)
@@ -227,7 +230,7 @@ static const struct kv_item *change(struct run *run, struct slice name, const st
         model->data_bytes -= KEY_OVERHEAD + name.size + old->value.size;
     if (value != NULL) {
         model->data_bytes += KEY_OVERHEAD + name.size + value->size;
-        model->charged += change_row_charge(&(struct change_row) {
+        model->charged += change_row_charge(&(struct change_row){
             .key = name, .value = *value, .version = 1, .lease = lease, .replaces = old != NULL });
         new.value = blob_copy(*value);
         new.item.value = blob_slice(new.value);
@@ -298,7 +301,8 @@ static enum err prepare_lease(struct run *run, const struct kv_op *op)
     if (op->ttl_ms != 0 && lease != NULL)
         return ERR_BAD_REQUEST;
     if (op->ttl_ms != 0)
-        add_lease(run->model, (struct lease_info){ op->lease, op->ttl_ms, .single = true, .granted = run->result.index });
+        add_lease(run->model, (struct lease_info){ op->lease, op->ttl_ms, .single = true,
+                                                   .granted = run->result.index });
     else if (op->lease != 0 && (lease == NULL || lease->single))
         return ERR_NO_LEASE;
     return OK;
@@ -316,7 +320,8 @@ static enum err run_set(struct run *run, const struct kv_op *op, const struct kv
     return OK;
 }
 
-static enum err run_touch(struct run *run, const struct kv_op *op, const struct kv_item *item, struct kv_result *result)
+static enum err run_touch(struct run *run, const struct kv_op *op, const struct kv_item *item,
+                          struct kv_result *result)
 {
     struct lease_info *lease = item != NULL ? find_lease(run->model, item->lease) : NULL;
     if (lease == NULL || !lease->single)
@@ -362,8 +367,8 @@ static enum err run_add(struct run *run, const struct kv_op *op, const struct kv
 }
 
 /* Puts the operation's value under a new key, and adds that key to `items`. */
-static enum err create(struct run *run, const struct kv_op *op, struct slice prefix, struct slice suffix,
-                       struct kv_page *items)
+static enum err create(struct run *run, const struct kv_op *op, struct slice prefix,
+                       struct slice suffix, struct kv_page *items)
 {
     static char name[2 * KEY_SIZE_MAX];
     struct slice key = slice_of(name, prefix.size + suffix.size);
@@ -374,8 +379,9 @@ static enum err create(struct run *run, const struct kv_op *op, struct slice pre
     if (err != OK)
         return err;
     const struct kv_item *item = change(run, key, &op->value, op->lease);
-    kv_page_add(items, &(struct kv_item){ key, .revision = item->revision, .create_revision = item->revision,
-                                          .version = 1, .lease = op->lease });
+    kv_page_add(items, &(struct kv_item){ key, .revision = item->revision,
+                                          .create_revision = item->revision, .version = 1,
+                                          .lease = op->lease });
     return OK;
 }
 
@@ -393,7 +399,8 @@ static enum err run_pop(struct run *run, const struct kv_op *op, struct kv_page 
         if (found == NULL || !in_scope(op, found->key))
             continue;
         const struct kv_item item = *found;
-        struct slice suffix = slice_of((const char *)item.key.data + op->key.size, item.key.size - op->key.size);
+        struct slice suffix =
+            slice_of((const char *)item.key.data + op->key.size, item.key.size - op->key.size);
         enum err err = op->to.size > 0 ? create(run, op, op->to, suffix, items) : OK;
         if (err == ERR_CONDITION_FAILED || op->to.size + suffix.size > KEY_SIZE_MAX)
             continue;
@@ -452,8 +459,10 @@ static enum err run_get(struct run *run, const struct kv_op *op, const struct kv
 
 static bool is_related(const struct kv_op *op, wide order)
 {
-    static const struct { bool less, equal, greater; } holds[] = {
-        [RELATION_EQ] = { 0, 1, 0 }, [RELATION_NE] = { 1, 0, 1 }, [RELATION_LT] = { 1, 0, 0 },
+    static const struct {
+        bool less, equal, greater;
+    } holds[] = {
+        [RELATION_EQ] = { 0, 1, 0 },  [RELATION_NE] = { 1, 0, 1 }, [RELATION_LT] = { 1, 0, 0 },
         [RELATION_LTE] = { 1, 1, 0 }, [RELATION_GT] = { 0, 0, 1 }, [RELATION_GTE] = { 0, 1, 1 },
     };
     return order < 0   ? holds[op->relation].less
@@ -465,14 +474,18 @@ static bool is_related(const struct kv_op *op, wide order)
 static enum err compare(const struct kv_op *op, const struct kv_item *item, bool *holds)
 {
     const struct kv_item is = item != NULL ? *item : (struct kv_item){ 0 };
-    const uint64_t numbers[] = { [ASPECT_EXISTS] = item != NULL, [ASPECT_REVISION] = is.revision,
+    const uint64_t numbers[] = { [ASPECT_EXISTS] = item != NULL,
+                                 [ASPECT_REVISION] = is.revision,
                                  [ASPECT_CREATE_REVISION] = is.create_revision,
-                                 [ASPECT_VERSION] = is.version, [ASPECT_LEASE] = is.lease, [ASPECT_NUMBER] = 0 };
+                                 [ASPECT_VERSION] = is.version,
+                                 [ASPECT_LEASE] = is.lease,
+                                 [ASPECT_NUMBER] = 0 };
     wide number = (int64_t)numbers[op->aspect];
     if (op->aspect == ASPECT_NUMBER && !integer_of(item, &number))
         return ERR_NO_INTEGER;
-    *holds = op->aspect == ASPECT_VALUE ? item != NULL && is_related(op, slice_compare(is.value, op->value))
-                                        : is_related(op, number - (int64_t)op->number);
+    *holds = op->aspect == ASPECT_VALUE
+                 ? item != NULL && is_related(op, slice_compare(is.value, op->value))
+                 : is_related(op, number - (int64_t)op->number);
     return OK;
 }
 
@@ -509,18 +522,22 @@ static enum err revert_key(struct run *run, const struct kv_op *op, size_t i,
     struct slice key = blob_slice(model->keys[i].key);
     const struct kv_item *then = item_at(model, kv_view_at(op->as_of), i);
     const struct kv_item *now = item_at(model, run->before, i);
-    const struct kv_item *seen = op->revision != 0 ? item_at(model, kv_view_at(op->revision), i) : now;
+    const struct kv_item *seen =
+        op->revision != 0 ? item_at(model, kv_view_at(op->revision), i) : now;
     if (seen != now && !(is_left_alone(then, seen) && is_left_alone(then, now))) {
         run->result.failed_revision = now != NULL ? now->revision : 0;
         return ERR_CONDITION_FAILED;
     }
-    if (then == now ||
-        (then != NULL && now != NULL && then->lease == now->lease && slice_equal(then->value, now->value)))
+    if (then == now || (then != NULL && now != NULL && then->lease == now->lease &&
+                        slice_equal(then->value, now->value)))
         return OK;
     bool breaks_lock = then == NULL && now->version > 1 && lock_key_is_unambiguous(key) &&
                        find_lease(run->model, lock_key_lease(key)) != NULL;
-    enum revert_action action = breaks_lock || is_left_alone(then, now) ? REVERT_SKIP : then != NULL ? REVERT_PUT : REVERT_DELETE;
-    uint64_t *counts[] = { [REVERT_PUT] = &result->put, [REVERT_DELETE] = &result->deleted,
+    enum revert_action action = breaks_lock || is_left_alone(then, now) ? REVERT_SKIP
+                                : then != NULL                          ? REVERT_PUT
+                                                                        : REVERT_DELETE;
+    uint64_t *counts[] = { [REVERT_PUT] = &result->put,
+                           [REVERT_DELETE] = &result->deleted,
                            [REVERT_SKIP] = &result->skipped };
     if (++*counts[action] <= REVERT_LISTED_MAX && listed->size < REVERT_LISTED_BYTES)
         kv_page_add(listed, &(struct kv_item){ .key = key, .version = action });
@@ -782,9 +799,9 @@ struct blob *model_apply(struct model *model, const struct record *entry)
     struct blob *result = run_end(run);
     if (saved == NULL && idempotency->key.size > 0 && run->result.err != ERR_NO_SPACE) {
         ASSERT(model->n_saved < MODEL_SAVED_MAX);
-        model->saved[model->n_saved++] = (struct model_saved){
-            blob_copy(idempotency->key), blob_ref(result), idempotency->fingerprint
-        };
+        model->saved[model->n_saved++] =
+            (struct model_saved){ blob_copy(idempotency->key), blob_ref(result),
+                                  idempotency->fingerprint };
     }
     acknowledge(model, idempotency);
     return result;

@@ -1,9 +1,9 @@
 /* kv_model.h - the meaning of commands and reads, in the simplest form: a list of all changes.
  *
  * The model never forgets a version, so one model answers for replicas at any index and any view.
- * It knows programs, leases, compactions, idempotency keys, the charge limit and the quota.  It does not
- * know permissions, size limits of results, the end of an idempotency window, or the charges of
- * stored results, roles and tokens. */
+ * It knows programs, leases, compactions, idempotency keys, the charge limit and the quota.  It
+ * does not know permissions, size limits of results, the end of an idempotency window, or the
+ * charges of stored results, roles and tokens. */
 #ifndef HOLDFAST_TESTS_KV_MODEL_H
 #define HOLDFAST_TESTS_KV_MODEL_H
 

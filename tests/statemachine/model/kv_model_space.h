@@ -21,15 +21,16 @@ static inline uint64_t model_claim_overdraft(const struct model *model)
 
 /* Whether the operation that the model has just carried out must be refused.  `program_data_bytes`
  * is the size of the data before the whole program.  A `quota` of 0 is no quota. */
-static inline bool model_lacks_space(const struct model *model, const struct kv_op *op, struct model_totals before,
-                                     uint64_t program_data_bytes, uint64_t quota)
+static inline bool model_lacks_space(const struct model *model, const struct kv_op *op,
+                                     struct model_totals before, uint64_t program_data_bytes,
+                                     uint64_t quota)
 {
     bool is_claim = op->type == KV_POP;
     bool data_grew = model->data_bytes > max_u64(before.data_bytes, program_data_bytes);
     if (quota > 0 && data_grew && excess(model->data_bytes, quota) > (is_claim ? 256 * 1024u : 0))
         return true;
-    return model->charged > before.charged &&
-           excess(model->charged, model->charge_limit) > (is_claim ? model_claim_overdraft(model) : 0);
+    return model->charged > before.charged && excess(model->charged, model->charge_limit) >
+                                                  (is_claim ? model_claim_overdraft(model) : 0);
 }
 
 #endif

@@ -141,8 +141,8 @@ static void choose_range(struct kv_random *random, struct kv_op *op)
 static void choose_condition(struct kv_random *random, const struct model *model, struct kv_op *op)
 {
     const struct kv_item *item = latest(model, op->key);
-    op->condition = item != NULL && random_one_in(random, 3) ? CONDITION_EXISTS
-                                                             : CONDITION_REVISION;
+    op->condition =
+        item != NULL && random_one_in(random, 3) ? CONDITION_EXISTS : CONDITION_REVISION;
     if (op->condition == CONDITION_REVISION && item != NULL)
         op->revision = item->revision + random_one_in(random, 8);
 }
@@ -181,7 +181,8 @@ static void choose_guard(struct kv_random *random, const struct model *model, st
 {
     const struct kv_item *found = latest(model, op->key);
     const struct kv_item item = found != NULL ? *found : (struct kv_item){ .value = { "0", 1 } };
-    const uint64_t numbers[] = { [ASPECT_REVISION] = item.revision, [ASPECT_LEASE] = item.lease,
+    const uint64_t numbers[] = { [ASPECT_REVISION] = item.revision,
+                                 [ASPECT_LEASE] = item.lease,
                                  [ASPECT_CREATE_REVISION] = item.create_revision,
                                  [ASPECT_VERSION] = item.version };
     op->aspect = (enum kv_aspect)(ASPECT_EXISTS + random_below(random, 6));
@@ -214,10 +215,14 @@ static struct slice random_prefix(struct kv_random *random)
 }
 
 /* An append, a pop, a bounded add, or a comparison of a number or a count. */
-static struct kv_op random_queue_op(struct kv_random *random, const struct model *model, bool reads, uint32_t left)
+static struct kv_op random_queue_op(struct kv_random *random, const struct model *model, bool reads,
+                                    uint32_t left)
 {
-    static const enum kv_op_type types[] = { KV_APPEND, KV_POP, KV_POP, KV_ADD, KV_GUARD, KV_GUARD };
-    struct kv_op op = { reads ? KV_GUARD : PICK(random, types), SCOPE_PREFIX, .key = random_prefix(random) };
+    static const enum kv_op_type types[] = {
+        KV_APPEND, KV_POP, KV_POP, KV_ADD, KV_GUARD, KV_GUARD
+    };
+    struct kv_op op = { reads ? KV_GUARD : PICK(random, types), SCOPE_PREFIX,
+                        .key = random_prefix(random) };
     if (op.type == KV_GUARD) {
         op.aspect = random_one_in(random, 3) ? ASPECT_NUMBER : ASPECT_COUNT;
         op.relation = (enum kv_relation)(RELATION_EQ + random_below(random, 6));
@@ -251,7 +256,9 @@ static struct kv_op random_ttl_op(struct kv_random *random, const struct model *
 {
     static const enum kv_op_type types[] = { KV_TOUCH, KV_TOUCH, KV_SET, KV_ADD };
     struct kv_op op = { PICK(random, types), .key = random_key(random) };
-    for (int tries = 0; tries < 8 && (latest(model, op.key) == NULL || latest(model, op.key)->lease <= RANDOM_LEASES); tries++)
+    for (int tries = 0; tries < 8 && (latest(model, op.key) == NULL ||
+                                      latest(model, op.key)->lease <= RANDOM_LEASES);
+         tries++)
         op.key = random_key(random);
     op.keep_lease = op.type != KV_TOUCH;
     op.ttl_ms = op.type == KV_TOUCH ? TTL_MS + random_below(random, 100) : 0;

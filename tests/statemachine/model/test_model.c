@@ -151,7 +151,8 @@ static struct blob *random_limits(struct world *world)
 {
     uint64_t charge_limit = world->model.charged + random_below(&world->random, 200 * 1000);
     uint64_t quota = random_below(&world->random, 2 * world->model.data_bytes + 1);
-    return command_encode_limits(has_limits(world) && one_in(world, 2) ? charge_limit : CHARGE_LIMIT_UNSET,
+    return command_encode_limits(has_limits(world) && one_in(world, 2) ? charge_limit
+                                                                       : CHARGE_LIMIT_UNSET,
                                  one_in(world, 3) ? quota : 0);
 }
 
@@ -165,8 +166,7 @@ static struct blob *next_command(struct world *world)
     if ((has_limits(world) || world->seed % 10 == 0) && one_in(world, 30))
         return random_limits(world);
     struct blob *command = random_command(&world->random, &world->model);
-    return !has_limits(world) && one_in(world, 10) ? with_idempotency_key(world, command)
-                                                    : command;
+    return !has_limits(world) && one_in(world, 10) ? with_idempotency_key(world, command) : command;
 }
 
 /* ---- what always holds */
@@ -194,7 +194,8 @@ static void check_counters(struct world *world, struct replica *replica)
     if (has_limits(world))
         EXPECT_EQ(statemachine_account(sm).charged, entry->charged);
     EXPECT_EQ(statemachine_count_leases(sm, &leased_keys), entry->leases);
-    for (const struct lease *lease = statemachine_next_lease(sm, 0); lease != NULL; lease = statemachine_next_lease(sm, lease->info.id))
+    for (const struct lease *lease = statemachine_next_lease(sm, 0); lease != NULL;
+         lease = statemachine_next_lease(sm, lease->info.id))
         ttls_ms += lease->info.ttl_ms;
     EXPECT_EQ(ttls_ms, entry->ttls_ms);
     EXPECT_EQ(statemachine_idempotency_keys(sm), entry->saved_results);
@@ -297,9 +298,8 @@ static void read_something(struct world *world, struct replica *replica)
     struct read_in_progress *slot = &replica->reads[random_below(&world->random, READS)];
     struct statemachine *sm = replica->sm;
     if (slot->read.type == READ_NONE) {
-        *slot = (struct read_in_progress){
-            .read = read_random(&world->random, &world->model, sm, statemachine_revision(sm))
-        };
+        *slot = (struct read_in_progress){ .read = read_random(&world->random, &world->model, sm,
+                                                               statemachine_revision(sm)) };
         add_filters(world, slot);
     }
     continue_read(world, replica, slot);
@@ -617,7 +617,8 @@ static struct world *world_new(uint64_t seed, enum kind kind, bool tiny_budgets)
     world->seed = seed;
     kv_random_init(&world->random, seed);
     for (uint32_t i = 0; i < world->random.n_keys; i++) /* patterns treat a slash specially */
-        for (unsigned char *b; (b = memchr(world->random.keys[i]->data, 'b', world->random.keys[i]->size));)
+        for (unsigned char *b;
+             (b = memchr(world->random.keys[i]->data, 'b', world->random.keys[i]->size));)
             *b = '/';
     world->random.reverts = seed % 2 == 1;
     world->random.queues = seed % 3 == 0;
@@ -705,7 +706,8 @@ static void run_seeds(enum kind kind, bool tiny_budgets, uint64_t share)
     EXPECT(seen.levels > 0 && seen.patterns > 0 && seen.readers > 0);
 }
 
-TEST_SETTINGS(.before_all = test_log_errors_only, .timeout_s = 300 + 5 * (double)number_from("HOLDFAST_MODEL_SEEDS", 0));
+TEST_SETTINGS(.before_all = test_log_errors_only,
+              .timeout_s = 300 + 5 * (double)number_from("HOLDFAST_MODEL_SEEDS", 0));
 
 TEST(replicas_match_the_model)
 {
