@@ -14,7 +14,7 @@ import sources
 def stale_names(top, paths):
     for fragment in (path for path in paths if path.endswith("/include.am")):
         text = "\n".join(sources.lines_of(top, fragment))
-        for name in re.findall(r"%D%/((?:\w+/)*(?:test_\w+\.(?:c|py|sh|bash)\b|\w*%[\w.]*))", text):
+        for name in re.findall(r"%D%/((?:\w+/)*(?:test_\w+\.(?:c|py|sh|bash)\b|\w*%(?:\.c|\.py)?(?=\s)))", text):
             if not fnmatch.filter(paths, f"{os.path.dirname(fragment)}/{name.replace('%', '*')}"):
                 yield f"{fragment} names {name}, but there is no such test"
 
