@@ -3,6 +3,7 @@
 #define HOLDFAST_BACKUP_FILE_H
 
 #include <holdfast/err.h>
+#include <holdfast/snapshot_file.h>
 #include <holdfast/snapshot_info.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/storage.h>

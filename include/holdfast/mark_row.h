@@ -8,8 +8,8 @@
 #define HOLDFAST_MARK_ROW_H
 
 #include <holdfast/err.h>
+#include <holdfast/meta_table.h>
 #include <holdfast/raft.h>
-#include <holdfast/storage.h>
 
 #define META_MARK "mark"
 

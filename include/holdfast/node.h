@@ -15,9 +15,11 @@
 
 #include <holdfast/auth.h>
 #include <holdfast/configuration.h>
+#include <holdfast/directory_identity.h>
 #include <holdfast/err.h>
 #include <holdfast/histogram.h>
 #include <holdfast/limits.h>
+#include <holdfast/log_store.h>
 #include <holdfast/member_report.h>
 #include <holdfast/node_identity.h>
 #include <holdfast/obstacle.h>
@@ -26,8 +28,8 @@
 #include <holdfast/progress.h>
 #include <holdfast/raft.h>
 #include <holdfast/shortage.h>
+#include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/storage.h>
 
 struct node_peer {
     raft_id id;
@@ -114,6 +116,7 @@ struct node_host {
 };
 
 struct node;
+struct snapshot_store;
 
 /* Reads the stores, and starts the node as a follower.  The stores and the network are borrowed,
  * and must outlive the node.  `snapshots` may be NULL if no snapshots are to be sent or fetched. If

@@ -11,56 +11,12 @@
 #include <holdfast/err.h>
 #include <holdfast/log_record.h>
 #include <holdfast/raft.h>
-#include <holdfast/snapshot_info.h>
-#include <holdfast/storage.h>
+#include <holdfast/state_store.h>
 #include <holdfast/verify.h>
-
-/* ---- Listing a data directory */
-
-struct directory_scan {
-    /* Whether the directory exists, and has the file LOCK, the log's data file and the state's data
-     * file. */
-    bool exists, lock, log, state;
-    /* Whether the temporary folders `creating`, `state.old` and `snapshot.incoming` exist. */
-    bool creating, old_state, incoming;
-    bool restoring; /* True if the marker file of an unfinished restore exists. */
-    /* True if the folder `set-aside.log` exists, with log entries that a snapshot replaced. */
-    bool entries_set_aside;
-    /* The name of one file that is not Holdfast's.  It is empty if there is none. */
-    char other[256];
-    bool running; /* True if a process holds the directory's lock. */
-    /* The pid of the process that holds the lock, or 0 if that process is in another pid
-     * namespace. */
-    long holder;
-    /* True if a snapshot is being received and its file `info` is readable.  Only then are the next
-     * two fields valid. */
-    bool incoming_known;
-    bool incoming_verified;
-    struct snapshot_info incoming_info;
-    /* The free space and the size of the file system.  `disk_bytes` is 0 if it has no size
-     * limit. */
-    uint64_t disk_free_bytes, disk_bytes;
-    /* True if the two sizes above are those of a quota, not of the whole file system. */
-    bool disk_is_quota;
-};
-
-/* Fills in *out for the data directory `path`.  Returns ERR_NOT_FOUND if the directory does not
- * exist, ERR_IO if it cannot be read, and ERR_FOREIGN if its files are from another version of
- * LMDB.  `message` has the details. */
-MUST_CHECK enum err directory_scan(const char *path, struct directory_scan *out, char *message);
-
-/* ---- Reading the log or the state */
 
 enum readonly_env { READONLY_LOG, READONLY_STATE };
 
 struct readonly;
-
-/* These functions check that this program knows the version of the LMDB library, and the version
- * that wrote one data file or both files of a data directory.  If not, they return ERR_FOREIGN with
- * advice in `message`.  Call them before any check for damage, to which such a file would look
- * damaged.  A file that cannot be opened passes, but a failed read is ERR_IO. */
-MUST_CHECK enum err lmdb_version_check_file(const char *file, char *message);
-MUST_CHECK enum err lmdb_version_check_directory(const char *path, char *message);
 
 /* Opens `<path>/log` or `<path>/state`.  Returns ERR_NOT_FOUND if it does not exist, ERR_FOREIGN if
  * it is not Holdfast's or has another format, or ERR_CORRUPT or ERR_IO.  `message` has the
@@ -81,14 +37,6 @@ void readonly_end(struct readonly *readonly);
 typedef bool readonly_row_fn(void *arg, struct slice key, struct slice text);
 /* Calls `fn` for each row of the `meta` table, in key order. */
 MUST_CHECK enum err readonly_rows(struct readonly *readonly, readonly_row_fn *fn, void *arg);
-/* Calls `fn` for each row of the `meta` table that is reachable and matches its checksum.  It reads
- * the file without LMDB, so it is safe on a damaged file.  The slices are valid only during the
- * callback. */
-void directory_scan_rows(const char *path, enum readonly_env which, readonly_row_fn *fn, void *arg);
-/* Returns ERR_FOREIGN, with advice in `message`, if the log or the state has a format or a cluster
- * version that this program does not support.  It is safe on a damaged file, and ignores damaged
- * rows. */
-MUST_CHECK enum err directory_scan_versions(const char *path, char *message);
 /* Verifies all rows of the `meta` table.  Returns ERR_CORRUPT, with details in `message`, if a row
  * is damaged or missing. */
 MUST_CHECK enum err readonly_verify_meta(struct readonly *readonly, char *message);

@@ -3,8 +3,8 @@
 #ifndef HOLDFAST_SPACE_RESERVES_H
 #define HOLDFAST_SPACE_RESERVES_H
 
+#include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/storage.h>
 
 #include <stdbool.h>
 #include <stdint.h>

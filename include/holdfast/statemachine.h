@@ -24,7 +24,7 @@
 #include <holdfast/limits.h>
 #include <holdfast/log_record.h>
 #include <holdfast/raft.h>
-#include <holdfast/storage.h>
+#include <holdfast/state_store.h>
 #include <holdfast/when.h>
 
 struct statemachine;

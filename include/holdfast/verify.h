@@ -8,8 +8,10 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
+#include <holdfast/meta_table.h>
 #include <holdfast/row_stream.h>
 #include <holdfast/snapshot_info.h>
+#include <holdfast/state_store.h>
 #include <holdfast/storage.h>
 
 /* The checks that need the state machine.  src/storage cannot call the state machine, so the caller
@@ -58,18 +60,6 @@ struct verifier {
 /* Prepares `verifier` for one verification.  If `checks` is NULL, rows may have any contents. */
 void verifier_init(struct verifier *verifier, const struct state_checks *checks);
 
-/* Verifies and opens a backup, or the data.mdb of a state.  No process may be writing the file, so
- * use readonly_verify for a running node.  Fails with ERR_NOT_FOUND, ERR_CORRUPT or ERR_IO, and
- * verifier->fault then says why. */
-MUST_CHECK enum err snapshot_file_open(const char *path, struct verifier *verifier,
-                                       struct snapshot_file *file);
-/* Returns true if the file no longer has the checksum with which it was verified.  The file is
- * mapped and not copied, so check this after reading from it. */
-bool snapshot_file_has_changed(const struct snapshot_file *file);
-/* Closes the file.  Call this even if snapshot_file_open has failed. */
-void snapshot_file_close(struct snapshot_file *file);
-/* Verifies the file at `path` as snapshot_file_open does, and closes it again. */
-MUST_CHECK enum err verify_snapshot(struct verifier *verifier, const char *path);
 /* Compares a successfully verified snapshot with what its sender announced.  Returns ERR_CORRUPT if
  * they differ, and ERR_FOREIGN if the snapshot is not from `cluster`. */
 MUST_CHECK enum err verifier_match(struct verifier *verifier, const struct snapshot_info *announced,

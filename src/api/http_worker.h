@@ -18,12 +18,12 @@
 #include <holdfast/api.h>
 #include <holdfast/budget.h>
 #include <holdfast/command_program.h>
+#include <holdfast/directory_identity.h>
 #include <holdfast/err.h>
 #include <holdfast/histogram.h>
 #include <holdfast/http.h>
 #include <holdfast/limits.h>
 #include <holdfast/node.h>
-#include <holdfast/storage.h>
 #include <holdfast/trace.h>
 
 struct call;

@@ -13,10 +13,10 @@
 #include <holdfast/descriptors.h>
 #include <holdfast/etcd_settings.h>
 #include <holdfast/formats.h>
+#include <holdfast/lmdb_stores.h>
 #include <holdfast/log.h>
 #include <holdfast/mapped_files.h>
 #include <holdfast/server.h>
-#include <holdfast/storage.h>
 #include <holdfast/tools.h>
 #include <holdfast/values.h>
 

@@ -55,6 +55,8 @@
 #include <holdfast/log.h>
 #include <holdfast/log_record.h>
 #include <holdfast/panic.h>
+#include <holdfast/snapshot_store.h>
+#include <holdfast/storage.h>
 
 #include <inttypes.h>
 #include <stdio.h>

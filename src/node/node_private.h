@@ -24,13 +24,14 @@
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/err.h>
+#include <holdfast/log_store.h>
 #include <holdfast/member_report.h>
 #include <holdfast/node.h>
 #include <holdfast/op.h>
 #include <holdfast/peer.h>
 #include <holdfast/raft.h>
+#include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/storage.h>
 
 #include <bsd/sys/queue.h> /* TAILQ_FOREACH_SAFE */
 

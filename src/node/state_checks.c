@@ -7,8 +7,8 @@
 
 #include <holdfast/err.h>
 #include <holdfast/node.h>
+#include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/storage.h>
 #include <holdfast/verify.h>
 
 static enum err load(struct state_store *store)

@@ -11,10 +11,10 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/clock.h>
+#include <holdfast/data_directory.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
 #include <holdfast/server.h>
-#include <holdfast/storage.h>
 
 #include <errno.h>
 #include <signal.h>

@@ -6,6 +6,7 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/clock.h>
+#include <holdfast/directory_scan.h>
 #include <holdfast/limits.h>
 #include <holdfast/options.h>
 #include <holdfast/panic.h>

@@ -6,15 +6,18 @@
 
 #include <holdfast/admission.h>
 #include <holdfast/api.h>
+#include <holdfast/data_directory.h>
 #include <holdfast/descriptors.h>
+#include <holdfast/directory_identity.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
+#include <holdfast/log_store.h>
 #include <holdfast/node.h>
 #include <holdfast/op.h>
 #include <holdfast/options.h>
 #include <holdfast/peer.h>
 #include <holdfast/raft.h>
-#include <holdfast/storage.h>
+#include <holdfast/state_store.h>
 #include <holdfast/trace.h>
 
 #include <stdio.h>

@@ -4,6 +4,7 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/command_line.h>
+#include <holdfast/directory_identity.h>
 #include <holdfast/limits.h>
 #include <holdfast/log.h>
 #include <holdfast/node.h>
@@ -11,7 +12,6 @@
 #include <holdfast/panic.h>
 #include <holdfast/peer.h>
 #include <holdfast/server.h>
-#include <holdfast/storage.h>
 #include <holdfast/text.h>
 #include <holdfast/values.h>
 

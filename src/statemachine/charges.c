@@ -25,8 +25,9 @@
 #include <holdfast/err.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
+#include <holdfast/row_charge.h>
+#include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/storage.h>
 
 enum {
     /* Any stored result may exceed the charge limit by this much.  The fixed overdrafts come out of

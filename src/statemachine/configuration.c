@@ -23,10 +23,11 @@
 #include <holdfast/configuration.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
+#include <holdfast/meta_table.h>
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
+#include <holdfast/snapshot_store.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/storage.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>

@@ -14,8 +14,8 @@
 #include <holdfast/log_record.h>
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
+#include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/storage.h>
 #include <holdfast/when.h>
 
 static enum err end_read(struct statemachine *sm, enum err err)

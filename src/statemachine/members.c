@@ -11,8 +11,8 @@
 #include <holdfast/limits.h>
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
+#include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/storage.h>
 
 #include <string.h>
 

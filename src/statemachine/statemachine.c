@@ -10,6 +10,7 @@
 #include "statemachine_private.h"
 
 #include <holdfast/checksum.h>
+#include <holdfast/meta_table.h>
 #include <holdfast/panic.h>
 #include <holdfast/text.h>
 

@@ -26,8 +26,8 @@
 #include <holdfast/limits.h>
 #include <holdfast/log_record.h>
 #include <holdfast/raft.h>
+#include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/storage.h>
 
 #include <endian.h>
 

@@ -17,8 +17,8 @@
 #include <holdfast/err.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
+#include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/storage.h>
 
 struct check {
     struct statemachine *sm;

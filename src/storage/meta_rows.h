@@ -3,9 +3,10 @@
 #ifndef STORAGE_META_ROWS_H
 #define STORAGE_META_ROWS_H
 
+#include <holdfast/directory_identity.h>
+#include <holdfast/meta_table.h>
 #include <holdfast/node_identity.h>
 #include <holdfast/raft.h>
-#include <holdfast/storage.h>
 
 /* This row of the log exists only after a restore or a recovery, and says which of the two
  * happened.  The cluster id then cannot be derived from the list of the first members. */

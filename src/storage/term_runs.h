@@ -8,8 +8,8 @@
 #define STORAGE_TERM_RUNS_H
 
 #include <holdfast/err.h>
+#include <holdfast/log_store.h>
 #include <holdfast/raft.h>
-#include <holdfast/storage.h>
 
 typedef enum err term_at_fn(void *arg, raft_index index, raft_term *term);
 

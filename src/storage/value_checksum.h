@@ -5,7 +5,7 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
-#include <holdfast/storage.h>
+#include <holdfast/state_store.h>
 
 /* People read the `meta` table with mdb_dump, so there the checksum is text: " #" and 16
  * hexadecimal digits. */

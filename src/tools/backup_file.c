@@ -5,10 +5,11 @@
 #include <holdfast/blob.h>
 #include <holdfast/clock.h>
 #include <holdfast/command_line.h>
+#include <holdfast/lmdb_version_check.h>
 #include <holdfast/node.h>
 #include <holdfast/panic.h>
-#include <holdfast/readonly.h>
 #include <holdfast/row_stream.h>
+#include <holdfast/state_store.h>
 #include <holdfast/text.h>
 #include <holdfast/thread.h>
 #include <holdfast/values.h>

@@ -4,6 +4,7 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/command_line.h>
+#include <holdfast/data_directory.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
 #include <holdfast/storage.h>

@@ -10,8 +10,8 @@
 #include <holdfast/kv.h>
 #include <holdfast/raft.h>
 #include <holdfast/readonly.h>
+#include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/storage.h>
 
 struct walk {
     struct readonly *readonly;

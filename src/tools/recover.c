@@ -4,6 +4,8 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/command_line.h>
+#include <holdfast/directory_recover.h>
+#include <holdfast/directory_scan.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
 #include <holdfast/node.h>

@@ -10,6 +10,8 @@
 #include <holdfast/checksum.h>
 #include <holdfast/clock.h>
 #include <holdfast/command_line.h>
+#include <holdfast/data_directory.h>
+#include <holdfast/directory_identity.h>
 #include <holdfast/err.h>
 #include <holdfast/file_user.h>
 #include <holdfast/limits.h>
@@ -20,6 +22,7 @@
 #include <holdfast/raft.h>
 #include <holdfast/server.h>
 #include <holdfast/space_reserves.h>
+#include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/storage.h>
 #include <holdfast/text.h>

@@ -1,8 +1,13 @@
 /* resume.c - holdfast resume: ends the fence of a node that has met a cluster which was recovered
  * or restored from its own (src/node/membership/split_guard.h). */
 #include <holdfast/command_line.h>
+#include <holdfast/data_directory.h>
+#include <holdfast/directory_identity.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
+#include <holdfast/lmdb_stores.h>
+#include <holdfast/log_store.h>
+#include <holdfast/meta_table.h>
 #include <holdfast/options.h>
 #include <holdfast/panic.h>
 #include <holdfast/server.h>

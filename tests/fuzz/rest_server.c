@@ -8,6 +8,7 @@
 #include <holdfast/api.h>
 #include <holdfast/http.h>
 #include <holdfast/log.h>
+#include <holdfast/memory_stores.h>
 
 #include <cjson/cJSON.h>
 #include <event2/event.h>

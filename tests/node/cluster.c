@@ -2,7 +2,9 @@
  * delay, loss and duplicates, and memory disks that complete writes in virtual time. */
 #include <holdfast/cluster_version.h>
 #include <holdfast/frame.h>
+#include <holdfast/memory_stores.h>
 #include <holdfast/panic.h>
+#include <holdfast/snapshot_store.h>
 
 #include <stdio.h>
 #include <stdlib.h>

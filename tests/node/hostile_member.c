@@ -7,7 +7,10 @@
  * refused. */
 #include "tests/node/hostile_peer.h"
 
+#include <holdfast/data_directory.h>
+#include <holdfast/directory_identity.h>
 #include <holdfast/log.h>
+#include <holdfast/meta_table.h>
 #include <holdfast/panic.h>
 #include <holdfast/peer.h>
 #include <holdfast/storage.h>

@@ -4,6 +4,7 @@
 
 #include <holdfast/clock.h>
 #include <holdfast/log.h>
+#include <holdfast/memory_stores.h>
 
 #include <check.h>
 #include <stdio.h>

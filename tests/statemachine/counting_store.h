@@ -2,6 +2,7 @@
 #ifndef HOLDFAST_TESTS_COUNTING_STORE_H
 #define HOLDFAST_TESTS_COUNTING_STORE_H
 
+#include <holdfast/state_store.h>
 #include <holdfast/storage.h>
 
 struct counting_store {

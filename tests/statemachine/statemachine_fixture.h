@@ -8,6 +8,7 @@
 #include "tests/statemachine/apply.h"
 #include "tests/storage/memory_faults.h"
 
+#include <holdfast/memory_stores.h>
 #include <holdfast/statemachine.h>
 
 #include <check.h>

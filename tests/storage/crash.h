@@ -8,6 +8,7 @@
 #define HOLDFAST_TESTS_STORAGE_CRASH_H
 
 #include <holdfast/storage.h>
+#include <holdfast/wire.h>
 
 #include <stdatomic.h>
 #include <sys/types.h>

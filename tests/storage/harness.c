@@ -3,7 +3,10 @@
 #include "harness.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/lmdb_stores.h>
 #include <holdfast/log_record.h>
+#include <holdfast/memory_stores.h>
+#include <holdfast/snapshot_file.h>
 #include <holdfast/verify.h>
 
 #include <ftw.h>

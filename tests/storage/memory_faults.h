@@ -2,7 +2,9 @@
 #ifndef HOLDFAST_TESTS_MEMORY_FAULTS_H
 #define HOLDFAST_TESTS_MEMORY_FAULTS_H
 
-#include <holdfast/storage.h>
+#include <holdfast/directory_identity.h>
+#include <holdfast/state_store.h>
+#include <holdfast/memory_stores.h>
 
 void memory_disk_identity(const struct memory_disk *disk, struct identity *out);
 

@@ -7,6 +7,7 @@
 #include "src/storage/lmdb_internals/reader_table.h"
 #include "tests/support/test.h"
 
+#include <holdfast/directory_recover.h>
 #include <holdfast/readonly.h>
 
 #include <fcntl.h>

@@ -7,6 +7,7 @@
 #include "tests/support/test.h"
 
 #include <holdfast/command_header.h>
+#include <holdfast/row_charge.h>
 
 #include <inttypes.h>
 #include <sys/param.h>

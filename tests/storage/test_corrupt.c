@@ -5,6 +5,7 @@
 #include "tests/storage/memory_faults.h"
 #include "tests/support/test.h"
 
+#include <holdfast/lmdb_stores.h>
 #include <holdfast/log_record.h>
 
 #include <lmdb.h>

@@ -6,6 +6,7 @@
 #include "workload.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/lmdb_stores.h>
 #include <holdfast/panic.h>
 
 #include <errno.h>

@@ -9,6 +9,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include <holdfast/directory_recover.h>
+
 enum { LAST = 20, APPLIED = 5 };
 
 static char base[64], file[128], restored[128];

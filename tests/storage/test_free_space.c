@@ -16,6 +16,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include <holdfast/lmdb_stores.h>
+
 enum { SIZE = 100 * 1000, MAP = 8 * 1024 * 1024 };
 
 static struct harness h;

@@ -10,6 +10,8 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include <holdfast/lmdb_stores.h>
+
 static struct harness h;
 
 /* A log is never trimmed above what the state has durably applied. */

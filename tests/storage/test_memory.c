@@ -6,6 +6,8 @@
 
 #include <stdlib.h>
 
+#include <holdfast/memory_stores.h>
+
 static struct harness h;
 static struct identity identity;
 static unsigned woken;

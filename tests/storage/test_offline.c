@@ -3,8 +3,11 @@
 #include "harness.h"
 #include "tests/support/test.h"
 
+#include <holdfast/directory_recover.h>
+#include <holdfast/directory_scan.h>
 #include <holdfast/formats.h>
 #include <holdfast/readonly.h>
+#include <holdfast/snapshot_file.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -3,6 +3,7 @@
 #include "src/statemachine/mvcc/tables.h"
 #include "src/storage/lmdb/long_keys.h"
 #include "src/storage/lmdb/state_env.h"
+#include "src/storage/lmdb/state_lmdb.h"
 #include "state_file.h"
 #include "tests/support/test.h"
 

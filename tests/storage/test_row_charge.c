@@ -10,6 +10,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include <holdfast/row_charge.h>
+
 enum {
     POSITION = 12,
     /* What the store adds to a value in TABLE_REVISIONS: in a leaf, and in a record of parts. */

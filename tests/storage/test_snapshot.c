@@ -1,7 +1,7 @@
 /* test_snapshot.c - creating, transferring, verifying and installing snapshots.  Most tests run on
  * both the LMDB stores and the in-memory stores. */
 #include "harness.h"
-#include "src/storage/snapshot/snapshot_private.h"
+#include "src/storage/snapshot/stream_view.h"
 #include "src/storage/writer_thread.h"
 #include "tests/support/test.h"
 

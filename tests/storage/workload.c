@@ -4,6 +4,7 @@
 #include "workload.h"
 #include "harness.h"
 
+#include <holdfast/lmdb_stores.h>
 #include <holdfast/log_record.h>
 
 #include <stdio.h>

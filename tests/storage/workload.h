@@ -5,6 +5,8 @@
 
 #include "crash.h"
 
+#include <holdfast/raft.h>
+
 enum { WORKLOAD_ENTRIES_MAX = 400, WORKLOAD_KEYS = 40 };
 
 /* What a log is after some number of jobs. */

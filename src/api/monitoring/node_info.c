@@ -11,6 +11,7 @@
 #include <holdfast/api.h>
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
+#include <holdfast/directory_identity.h>
 #include <holdfast/err.h>
 #include <holdfast/json.h>
 #include <holdfast/limits.h>
@@ -21,9 +22,9 @@
 #include <holdfast/op.h>
 #include <holdfast/overload.h>
 #include <holdfast/progress.h>
+#include <holdfast/set_aside.h>
 #include <holdfast/shortage.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/storage.h>
 #include <holdfast/text.h>
 #include <holdfast/tls.h>
 

@@ -19,9 +19,9 @@
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/progress.h>
+#include <holdfast/snapshot_file.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/text.h>
-#include <holdfast/verify.h>
 
 #include <stdio.h>
 #include <string.h>

@@ -24,9 +24,11 @@
 #include <holdfast/blob.h>
 #include <holdfast/checksum.h>
 #include <holdfast/log.h>
+#include <holdfast/meta_table.h>
 #include <holdfast/node_identity.h>
 #include <holdfast/raft.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
 
 #include <inttypes.h>
 #include <stdio.h>

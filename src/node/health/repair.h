@@ -12,8 +12,8 @@
 #include "../node_private.h"
 
 #include <holdfast/err.h>
+#include <holdfast/log_store.h>
 #include <holdfast/node.h>
-#include <holdfast/storage.h>
 
 /* Loads the progress of an earlier repair, and the peers that a stateless node can ask for a
  * snapshot. Call after configs_boot. Returns ERR_CORRUPT, with an explanation in `message`, if the

@@ -7,7 +7,7 @@
 #include "../node_private.h"
 
 #include <holdfast/node.h>
-#include <holdfast/storage.h>
+#include <holdfast/snapshot_store.h>
 
 void scrub_start(struct node *node);
 /* Starts a scrub when one is due. Cancels a running scrub if writes need the disk space that it

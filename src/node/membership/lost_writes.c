@@ -16,6 +16,7 @@
 #include <holdfast/err.h>
 #include <holdfast/hex.h>
 #include <holdfast/log.h>
+#include <holdfast/meta_table.h>
 #include <holdfast/peer.h>
 
 #include <inttypes.h>

@@ -5,9 +5,9 @@
 #include "../node_private.h"
 
 #include <holdfast/frame.h>
+#include <holdfast/log_store.h>
 #include <holdfast/node_identity.h>
 #include <holdfast/raft.h>
-#include <holdfast/storage.h>
 
 void lost_start(struct node *node);
 /* Copies the data directory's secret key.  False: the key is not durable yet. */

@@ -13,11 +13,11 @@
 
 #include <holdfast/cluster_version.h>
 #include <holdfast/configuration.h>
+#include <holdfast/directory_identity.h>
 #include <holdfast/log.h>
 #include <holdfast/node_identity.h>
 #include <holdfast/raft.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/storage.h>
 
 #include <inttypes.h>
 #include <stdio.h>

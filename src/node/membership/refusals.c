@@ -7,12 +7,12 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/configuration.h>
+#include <holdfast/directory_identity.h>
 #include <holdfast/limits.h>
 #include <holdfast/log.h>
 #include <holdfast/node_identity.h>
 #include <holdfast/peer.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/storage.h>
 
 #include <string.h>
 

@@ -10,13 +10,14 @@
 #include <holdfast/blob.h>
 #include <holdfast/command.h>
 #include <holdfast/configuration.h>
+#include <holdfast/directory_identity.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
 #include <holdfast/log.h>
+#include <holdfast/meta_table.h>
 #include <holdfast/node_identity.h>
 #include <holdfast/peer.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/storage.h>
 
 #include <stdio.h>
 #include <string.h>

@@ -6,11 +6,11 @@
 #include "configs.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/directory_identity.h>
 #include <holdfast/limits.h>
 #include <holdfast/log.h>
 #include <holdfast/raft.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/storage.h>
 
 #include <stdio.h>
 #include <string.h>

@@ -12,8 +12,8 @@
 #include <holdfast/command_result.h>
 #include <holdfast/log_record.h>
 #include <holdfast/raft.h>
+#include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/storage.h>
 
 /* Call at startup, and again when a snapshot has replaced the state. */
 void apply_start(struct node *node);

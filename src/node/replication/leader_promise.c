@@ -10,6 +10,7 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
+#include <holdfast/meta_table.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -8,7 +8,7 @@
 
 #include "../node_private.h"
 
-#include <holdfast/storage.h>
+#include <holdfast/log_store.h>
 
 void promise_start(struct node *node);
 /* Returns the longest time for which this node may promise its leader not to vote for another node.

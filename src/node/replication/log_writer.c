@@ -12,6 +12,7 @@
 #include <holdfast/err.h>
 #include <holdfast/histogram.h>
 #include <holdfast/memory_limit.h>
+#include <holdfast/meta_table.h>
 #include <holdfast/panic.h>
 #include <holdfast/statemachine.h>
 

@@ -11,8 +11,8 @@
 
 #include "../node_private.h"
 
+#include <holdfast/log_store.h>
 #include <holdfast/raft.h>
-#include <holdfast/storage.h>
 
 /* The most writes that may be pending. Each step of the Raft core adds at most one. */
 enum { LOG_WRITES_MAX = 256 };

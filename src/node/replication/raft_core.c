@@ -15,7 +15,9 @@
 
 #include <holdfast/err.h>
 #include <holdfast/log.h>
+#include <holdfast/log_store.h>
 #include <holdfast/mark_row.h>
+#include <holdfast/meta_table.h>
 #include <holdfast/op.h>
 #include <holdfast/panic.h>
 

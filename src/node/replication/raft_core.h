@@ -12,7 +12,7 @@
 #include <holdfast/configuration.h>
 #include <holdfast/log_record.h>
 #include <holdfast/raft.h>
-#include <holdfast/storage.h>
+#include <holdfast/set_aside.h>
 
 /* The data that belongs to an event. The Raft core sees only indexes and terms, so the bytes that
  * it asks to store come from here. Only the fields for the type of the event are set. */

@@ -14,9 +14,11 @@
 
 #include "../node_private.h"
 
+#include <holdfast/log_store.h>
+#include <holdfast/meta_table.h>
 #include <holdfast/raft.h>
+#include <holdfast/set_aside.h>
 #include <holdfast/snapshot_info.h>
-#include <holdfast/storage.h>
 
 enum {
     TERM_ROWS_MAX = 32,

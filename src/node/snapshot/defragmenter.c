@@ -19,11 +19,13 @@
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/log.h>
+#include <holdfast/meta_table.h>
 #include <holdfast/panic.h>
 #include <holdfast/progress.h>
 #include <holdfast/raft.h>
 #include <holdfast/shortage.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/storage.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>

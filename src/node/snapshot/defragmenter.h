@@ -4,9 +4,10 @@
 
 #include "../node_private.h"
 
+#include <holdfast/log_store.h>
 #include <holdfast/node.h>
 #include <holdfast/op.h>
-#include <holdfast/storage.h>
+#include <holdfast/snapshot_store.h>
 
 void defrag_start(struct node *node);
 void defrag_fini(struct node *node); /* its op ends with ERR_SHUTTING_DOWN */

@@ -36,6 +36,7 @@
 #include <holdfast/panic.h>
 #include <holdfast/peer.h>
 #include <holdfast/progress.h>
+#include <holdfast/set_aside.h>
 #include <holdfast/shortage.h>
 #include <holdfast/snapshot_info.h>
 #include <holdfast/statemachine.h>

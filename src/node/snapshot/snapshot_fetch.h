@@ -7,7 +7,7 @@
 #include <holdfast/frame.h>
 #include <holdfast/node.h>
 #include <holdfast/raft.h>
-#include <holdfast/storage.h>
+#include <holdfast/snapshot_store.h>
 
 void fetch_start(struct node *node);
 void fetch_fini(struct node *node);

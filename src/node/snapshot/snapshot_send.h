@@ -9,7 +9,7 @@
 #include <holdfast/node.h>
 #include <holdfast/op.h>
 #include <holdfast/raft.h>
-#include <holdfast/storage.h>
+#include <holdfast/snapshot_store.h>
 
 void sender_start(struct node *node);
 void sender_fini(struct node *node); /* backups end with ERR_SHUTTING_DOWN */

@@ -10,7 +10,7 @@
 #include "../node_private.h"
 #include "space_decide.h"
 
-#include <holdfast/storage.h>
+#include <holdfast/snapshot_store.h>
 
 /* The sender keeps one of these for each outgoing snapshot. */
 struct snapshot_space {

@@ -10,9 +10,11 @@
 #include <holdfast/arithmetic.h>
 #include <holdfast/err.h>
 #include <holdfast/log.h>
+#include <holdfast/log_store.h>
 #include <holdfast/member_report.h>
 #include <holdfast/raft.h>
 #include <holdfast/shortage.h>
+#include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/storage.h>
 

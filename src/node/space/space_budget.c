@@ -4,6 +4,7 @@
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/limits.h>
+#include <holdfast/row_charge.h>
 #include <holdfast/space_reserves.h>
 #include <holdfast/statemachine.h>
 

@@ -16,6 +16,7 @@
 
 #include "space_facts.h"
 
+#include <holdfast/state_store.h>
 #include <holdfast/storage.h>
 
 #include <stdbool.h>

@@ -6,7 +6,8 @@
 #include "../node_private.h"
 #include "space_facts.h"
 
-#include <holdfast/storage.h>
+#include <holdfast/log_store.h>
+#include <holdfast/state_store.h>
 
 /* Refreshes `stats` from the log store, and returns the facts that the log's budget needs. */
 struct log_facts space_measure_log(const struct node *node, struct log_stats *stats,

@@ -3,8 +3,9 @@
 #ifndef NODE_SPACE_SPACE_SAMPLE_H
 #define NODE_SPACE_SPACE_SAMPLE_H
 
+#include <holdfast/log_store.h>
 #include <holdfast/member_report.h>
-#include <holdfast/storage.h>
+#include <holdfast/state_store.h>
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -4,10 +4,13 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/clock.h>
+#include <holdfast/data_directory.h>
+#include <holdfast/directory_identity.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
 #include <holdfast/log.h>
 #include <holdfast/memory_limit.h>
+#include <holdfast/meta_table.h>
 #include <holdfast/node.h>
 #include <holdfast/node_identity.h>
 #include <holdfast/options.h>

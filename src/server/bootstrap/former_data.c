@@ -16,6 +16,8 @@
 #include "../process.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/data_directory.h>
+#include <holdfast/directory_scan.h>
 #include <holdfast/limits.h>
 #include <holdfast/panic.h>
 #include <holdfast/readonly.h>

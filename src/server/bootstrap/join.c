@@ -12,16 +12,17 @@
 #include <holdfast/blob.h>
 #include <holdfast/clock.h>
 #include <holdfast/cluster_version.h>
+#include <holdfast/directory_identity.h>
 #include <holdfast/formats.h>
 #include <holdfast/http_client.h>
 #include <holdfast/json.h>
 #include <holdfast/json_tree.h>
 #include <holdfast/limits.h>
 #include <holdfast/log.h>
+#include <holdfast/meta_table.h>
 #include <holdfast/node.h>
 #include <holdfast/node_identity.h>
 #include <holdfast/options.h>
-#include <holdfast/storage.h>
 #include <holdfast/text.h>
 #include <holdfast/values.h>
 

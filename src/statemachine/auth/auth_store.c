@@ -27,8 +27,8 @@
 #include <holdfast/limits.h>
 #include <holdfast/log_record.h>
 #include <holdfast/panic.h>
+#include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/storage.h>
 #include <holdfast/text.h>
 
 #include <stdlib.h>

@@ -28,8 +28,8 @@
 #include <holdfast/limits.h>
 #include <holdfast/lock_key.h>
 #include <holdfast/raft.h>
+#include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/storage.h>
 
 #include <stdlib.h>
 #include <string.h>

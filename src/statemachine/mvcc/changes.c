@@ -8,8 +8,8 @@
 #include <holdfast/err.h>
 #include <holdfast/kv.h>
 #include <holdfast/pattern.h>
+#include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/storage.h>
 
 /* Adds the size of the previous version, if it reads that, to *examined. */
 static enum err add_change(struct mvcc *mvcc, const struct changes_query *query,

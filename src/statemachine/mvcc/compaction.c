@@ -16,6 +16,7 @@
 #include <holdfast/err.h>
 #include <holdfast/kv.h>
 #include <holdfast/panic.h>
+#include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/storage.h>
 

@@ -12,8 +12,8 @@
 #include <holdfast/err.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
+#include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/storage.h>
 
 #include <stdlib.h>
 

@@ -26,8 +26,8 @@
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/pattern.h>
+#include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/storage.h>
 #include <holdfast/when.h>
 
 /* A change that the sweep is going to delete. */

@@ -16,8 +16,8 @@
 #include <holdfast/limits.h>
 #include <holdfast/panic.h>
 #include <holdfast/pattern.h>
+#include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/storage.h>
 
 #include <sys/param.h>
 

@@ -3,7 +3,8 @@
 #include "rows.h"
 
 #include <holdfast/arithmetic.h>
-#include <holdfast/storage.h>
+#include <holdfast/row_charge.h>
+#include <holdfast/state_store.h>
 
 enum {
     INDEX_ROW_MIN = INDEX_ROW_MAX - 8, /* without a lease */

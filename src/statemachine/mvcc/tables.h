@@ -12,7 +12,7 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
-#include <holdfast/storage.h>
+#include <holdfast/state_store.h>
 
 struct tables {
     struct state_store *store;

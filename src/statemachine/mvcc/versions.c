@@ -10,7 +10,7 @@
 #include <holdfast/err.h>
 #include <holdfast/kv.h>
 #include <holdfast/panic.h>
-#include <holdfast/storage.h>
+#include <holdfast/state_store.h>
 
 #include <sys/param.h>
 

@@ -6,6 +6,7 @@
 
 #include <holdfast/limits.h>
 #include <holdfast/panic.h>
+#include <holdfast/row_charge.h>
 
 #include <stdlib.h>
 #include <string.h>

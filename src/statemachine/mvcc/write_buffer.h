@@ -10,8 +10,8 @@
 #define STATEMACHINE_MVCC_WRITE_BUFFER_H
 
 #include <holdfast/blob.h>
+#include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/storage.h>
 
 #include <bsd/sys/tree.h>
 

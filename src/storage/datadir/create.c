@@ -15,21 +15,25 @@
 #include "../meta_rows.h"
 #include "../snapshot/snapshot_swap.h"
 #include "../snapshot/state_stream.h"
-#include "datadir.h"
+#include "create.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/clock.h>
-#include <holdfast/err.h>
+#include <holdfast/data_directory.h>
+#include <holdfast/directory_identity.h>
 #include <holdfast/hex.h>
+#include <holdfast/lmdb_stores.h>
 #include <holdfast/mark_row.h>
+#include <holdfast/meta_table.h>
 #include <holdfast/node_identity.h>
 #include <holdfast/progress.h>
 #include <holdfast/raft.h>
 #include <holdfast/row_stream.h>
 #include <holdfast/shortage.h>
+#include <holdfast/snapshot_file.h>
+#include <holdfast/state_store.h>
 #include <holdfast/storage.h>
 #include <holdfast/text.h>
-#include <holdfast/verify.h>
 
 #include <errno.h>
 #include <inttypes.h>

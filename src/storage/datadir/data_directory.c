@@ -8,17 +8,23 @@
 #include "../lmdb/meta_read.h"
 #include "../snapshot/snapshot_info.h"
 #include "../snapshot/snapshot_swap.h"
-#include "datadir.h"
+#include "create.h"
+#include "directory_access.h"
+#include "directory_lock.h"
+#include "identity_check.h"
+#include "markers.h"
+#include "startup_check.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/clock.h>
-#include <holdfast/err.h>
+#include <holdfast/data_directory.h>
+#include <holdfast/lmdb_version_check.h>
 #include <holdfast/log.h>
 #include <holdfast/mapped_files.h>
+#include <holdfast/meta_table.h>
 #include <holdfast/node_identity.h>
 #include <holdfast/panic.h>
-#include <holdfast/readonly.h>
-#include <holdfast/storage.h>
+#include <holdfast/snapshot_file.h>
 
 #include <dirent.h>
 #include <errno.h>

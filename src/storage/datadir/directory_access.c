@@ -4,18 +4,20 @@
  * Holdfast's files in it.  Group permissions are left to the operator: if our group may write to
  * the directory, it may also use the new files.  A process that runs as root uses another user's
  * directory with that user's rights. */
+#include "directory_access.h"
+
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
 #include "../snapshot/snapshot_info.h"
 #include "../snapshot/snapshot_swap.h"
-#include "datadir.h"
+#include "create.h"
 
 #include <holdfast/blob.h>
-#include <holdfast/err.h>
+#include <holdfast/data_directory.h>
 #include <holdfast/file_user.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
-#include <holdfast/storage.h>
+#include <holdfast/set_aside.h>
 
 #include <dirent.h>
 #include <errno.h>

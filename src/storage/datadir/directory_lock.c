@@ -5,12 +5,11 @@
  * same process.  The second byte has a traditional POSIX lock, whose only purpose is to name the
  * holder.  The kernel translates the holder's pid into the pid namespace of the process that asks.
  * A pid stored in the file could name the wrong process in another container. */
+#include "directory_lock.h"
+
 #include "../crash_point.h"
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
-#include "datadir.h"
-
-#include <holdfast/err.h>
 
 #include <errno.h>
 #include <fcntl.h>

@@ -21,7 +21,10 @@
 #include "../lmdb_internals/reader_table.h"
 #include "../meta_rows.h"
 #include "../snapshot/snapshot_swap.h"
-#include "datadir.h"
+#include "create.h"
+#include "directory_access.h"
+#include "directory_lock.h"
+#include "identity_check.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
@@ -30,13 +33,16 @@
 #include <holdfast/command.h>
 #include <holdfast/command_header.h>
 #include <holdfast/configuration.h>
-#include <holdfast/err.h>
+#include <holdfast/data_directory.h>
+#include <holdfast/directory_recover.h>
+#include <holdfast/directory_scan.h>
 #include <holdfast/limits.h>
 #include <holdfast/log_record.h>
+#include <holdfast/log_store.h>
+#include <holdfast/meta_table.h>
 #include <holdfast/node_identity.h>
-#include <holdfast/raft.h>
 #include <holdfast/readonly.h>
-#include <holdfast/storage.h>
+#include <holdfast/snapshot_file.h>
 #include <holdfast/text.h>
 #include <holdfast/verify.h>
 

@@ -1,5 +1,7 @@
 /* directory_scan.c - lists the contents of a data directory, and finds the process that holds its
  * lock, without changing or locking anything. */
+#include <holdfast/directory_scan.h>
+
 #include "../disk_size.h"
 #include "../files.h"
 #include "../format_version.h"
@@ -8,13 +10,18 @@
 #include "../snapshot/snapshot_info.h"
 #include "../snapshot/snapshot_swap.h"
 #include "../value_checksum.h"
-#include "datadir.h"
+#include "create.h"
+#include "directory_access.h"
+#include "directory_lock.h"
+#include "markers.h"
 
 #include <holdfast/blob.h>
-#include <holdfast/err.h>
+#include <holdfast/data_directory.h>
 #include <holdfast/formats.h>
-#include <holdfast/readonly.h>
-#include <holdfast/storage.h>
+#include <holdfast/lmdb_version_check.h>
+#include <holdfast/meta_table.h>
+#include <holdfast/set_aside.h>
+#include <holdfast/state_store.h>
 
 #include <dirent.h>
 #include <errno.h>

@@ -6,15 +6,17 @@
 #include "../lmdb/lmdb_env.h"
 #include "../lmdb/meta_read.h"
 #include "../meta_rows.h"
-#include "datadir.h"
+#include "create.h"
+#include "identity_check.h"
 
 #include <holdfast/blob.h>
-#include <holdfast/err.h>
+#include <holdfast/data_directory.h>
+#include <holdfast/directory_identity.h>
 #include <holdfast/formats.h>
+#include <holdfast/lmdb_version_check.h>
+#include <holdfast/meta_table.h>
 #include <holdfast/node_identity.h>
 #include <holdfast/panic.h>
-#include <holdfast/readonly.h>
-#include <holdfast/storage.h>
 #include <holdfast/text.h>
 
 #include <errno.h>

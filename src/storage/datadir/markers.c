@@ -1,10 +1,10 @@
 /* markers.c - the empty files that record an unfinished restore or join in a data directory. */
+#include "markers.h"
+
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
-#include "datadir.h"
 
-#include <holdfast/err.h>
-#include <holdfast/storage.h>
+#include <holdfast/data_directory.h>
 
 #include <errno.h>
 #include <fcntl.h>

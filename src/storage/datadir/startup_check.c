@@ -8,16 +8,14 @@
 #include "../lmdb/lmdb_env.h"
 #include "../lmdb/log_row.h"
 #include "../lmdb_internals/page_check.h"
-#include "../snapshot/snapshot_private.h"
 #include "../snapshot/snapshot_swap.h"
-#include "datadir.h"
+#include "../snapshot/verify_steps.h"
+#include "startup_check.h"
 
 #include <holdfast/blob.h>
-#include <holdfast/err.h>
 #include <holdfast/log_record.h>
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
-#include <holdfast/storage.h>
 #include <holdfast/verify.h>
 
 #include <errno.h>

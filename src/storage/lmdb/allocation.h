@@ -24,6 +24,7 @@
 #include <lmdb.h>
 #include <stdatomic.h>
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 struct allocation {

@@ -11,7 +11,7 @@
 #include "allocation.h"
 #include "long_keys.h"
 
-#include <holdfast/storage.h>
+#include <holdfast/state_store.h>
 
 #include <errno.h>
 #include <lmdb.h>

@@ -8,9 +8,11 @@
 #include "../lmdb_internals/reader_table.h"
 #include "loop_reader.h"
 
+#include <holdfast/lmdb_stores.h>
 #include <holdfast/log.h>
 #include <holdfast/memory_limit.h>
 #include <holdfast/panic.h>
+#include <holdfast/storage.h>
 
 #include <errno.h>
 #include <fcntl.h>

@@ -5,7 +5,7 @@
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/shortage.h>
-#include <holdfast/storage.h>
+#include <holdfast/state_store.h>
 
 #include <lmdb.h>
 

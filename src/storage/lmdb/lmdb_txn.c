@@ -9,6 +9,7 @@
 
 #include <holdfast/panic.h>
 #include <holdfast/shortage.h>
+#include <holdfast/state_store.h>
 
 #include <lmdb.h>
 

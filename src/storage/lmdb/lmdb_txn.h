@@ -14,7 +14,7 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
-#include <holdfast/storage.h>
+#include <holdfast/meta_table.h>
 
 #include <lmdb.h>
 

@@ -5,7 +5,7 @@
  * commit is on the disk.  The event loop reads only durable data, in a transaction that the writer
  * thread has begun for it (loop_reader.h). */
 #include "../crash_point.h"
-#include "../datadir/datadir.h"
+#include "../datadir/set_aside_entries.h"
 #include "../files.h"
 #include "../lmdb_internals/env_files.h"
 #include "../lmdb_internals/page_check.h"
@@ -25,13 +25,18 @@
 #include "pinned_pages.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/data_directory.h>
 #include <holdfast/err.h>
 #include <holdfast/job_queue.h>
+#include <holdfast/lmdb_stores.h>
 #include <holdfast/log.h>
 #include <holdfast/log_record.h>
+#include <holdfast/log_store.h>
 #include <holdfast/memory_limit.h>
+#include <holdfast/meta_table.h>
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
+#include <holdfast/set_aside.h>
 #include <holdfast/shortage.h>
 #include <holdfast/storage.h>
 #include <holdfast/text.h>

@@ -21,8 +21,8 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
+#include <holdfast/log_store.h>
 #include <holdfast/raft.h>
-#include <holdfast/storage.h>
 
 #include <lmdb.h>
 

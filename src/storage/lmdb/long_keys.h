@@ -16,7 +16,7 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/limits.h>
-#include <holdfast/storage.h>
+#include <holdfast/state_store.h>
 
 #include <lmdb.h>
 

@@ -15,6 +15,8 @@
 #include <holdfast/blob.h>
 #include <holdfast/formats.h>
 #include <holdfast/panic.h>
+#include <holdfast/state_store.h>
+#include <holdfast/storage.h>
 #include <holdfast/text.h>
 
 #include <ctype.h>

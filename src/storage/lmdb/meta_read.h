@@ -4,9 +4,10 @@
 #define STORAGE_LMDB_META_READ_H
 
 #include <holdfast/err.h>
-#include <holdfast/storage.h>
+#include <holdfast/meta_table.h>
 
 #include <lmdb.h>
+#include <stddef.h>
 
 /* Copies the text of the row `key`, without its checksum, to `out`.  Returns ERR_NOT_FOUND if the
  * row is absent, and ERR_CORRUPT if it does not match its checksum. */

@@ -9,6 +9,7 @@
 #include <holdfast/storage.h>
 
 #include <lmdb.h>
+#include <stddef.h>
 
 /* Zeroed for each new environment. */
 struct pinned_pages {

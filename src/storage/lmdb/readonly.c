@@ -8,15 +8,18 @@
 #include "../lmdb_internals/page_check.h"
 #include "../lmdb_internals/parts.h"
 #include "../lmdb_internals/reader_table.h"
-#include "../snapshot/snapshot_private.h"
+#include "../snapshot/verify_steps.h"
 #include "../value_checksum.h"
 #include "lmdb_env.h"
 #include "log_row.h"
 #include "long_keys.h"
 #include "meta_read.h"
 #include "state_env.h"
+#include "state_lmdb.h"
 
 #include <holdfast/formats.h>
+#include <holdfast/lmdb_version_check.h>
+#include <holdfast/meta_table.h>
 #include <holdfast/text.h>
 
 #include <errno.h>

@@ -8,6 +8,8 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/formats.h>
+#include <holdfast/meta_table.h>
+#include <holdfast/state_store.h>
 
 #include <lmdb.h>
 #include <stdlib.h>

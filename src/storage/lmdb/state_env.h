@@ -6,8 +6,8 @@
 #include "lmdb_env.h"
 #include "lmdb_txn.h"
 
+#include <holdfast/directory_identity.h>
 #include <holdfast/err.h>
-#include <holdfast/storage.h>
 
 #include <lmdb.h>
 #include <stdatomic.h>
@@ -36,18 +36,5 @@ MUST_CHECK enum err state_env_open(const char *path, uint64_t map_bytes, uint64_
                                    struct state_env **out, char *message);
 struct state_env *state_env_ref(struct state_env *env); /* Adds a reference, and returns `env`. */
 void state_env_unref(struct state_env *env); /* Releases a reference.  `env` may be NULL. */
-
-/* Returns a new reference to the environment that the event loop currently reads.  Call this only
- * on the event loop's thread. */
-struct state_env *state_lmdb_env(struct state_store *store);
-
-/* Returns a view of `env`: a state store that can only be read and closed, on any one thread.  The
- * view begins no transaction itself.  It reads in the one last passed to state_lmdb_view_set, in
- * which env->dbis must be open.  The view borrows both `env` and that transaction. */
-struct state_store *state_lmdb_view_new(struct state_env *env);
-void state_lmdb_view_set(struct state_store *view, MDB_txn *txn);
-/* Opens a state's data file as a store that can only be read and closed.  The file must have been
- * verified, and must not change.  Returns 0 or LMDB's error code. */
-int state_lmdb_view_open(const char *file, struct state_store **out, uint64_t *used_bytes);
 
 #endif

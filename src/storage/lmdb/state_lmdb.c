@@ -4,6 +4,8 @@
  * matches the data.  Every value has a checksum that also covers its key, and reads verify it.
  * Installing a snapshot replaces the whole environment.  The event loop keeps reading the old
  * environment until its `drain` sees that the installation is complete. */
+#include "state_lmdb.h"
+
 #include "../crash_point.h"
 #include "../lmdb_internals/lmdb_private.h"
 #include "../lmdb_internals/paced_flush.h"
@@ -25,9 +27,11 @@
 #include "state_env.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/data_directory.h>
 #include <holdfast/err.h>
 #include <holdfast/job_queue.h>
 #include <holdfast/limits.h>
+#include <holdfast/lmdb_stores.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
 #include <holdfast/storage.h>

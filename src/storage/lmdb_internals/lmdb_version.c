@@ -6,8 +6,8 @@
 #include "page_format.h"
 
 #include <holdfast/err.h>
-#include <holdfast/readonly.h>
-#include <holdfast/storage.h>
+#include <holdfast/lmdb_stores.h>
+#include <holdfast/lmdb_version_check.h>
 
 #include <errno.h>
 #include <fcntl.h>

@@ -10,6 +10,7 @@
 #include "page_format.h"
 
 #include <holdfast/memory_limit.h>
+#include <holdfast/storage.h>
 
 #include <lmdb.h>
 #include <string.h>

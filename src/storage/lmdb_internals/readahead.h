@@ -10,7 +10,7 @@
 #include "../lmdb/state_env.h"
 
 #include <holdfast/blob.h>
-#include <holdfast/storage.h>
+#include <holdfast/state_store.h>
 
 #include <lmdb.h>
 

@@ -1,6 +1,8 @@
 /* row_charge.c - the space that a row of the state takes, from the way LMDB fills its pages.
  *
  * Unless noted, the figures are for pages of 4 KiB, because larger ones waste a smaller share. */
+#include <holdfast/row_charge.h>
+
 #include "../lmdb/long_keys.h"
 #include "../value_checksum.h"
 #include "page_format.h"

@@ -9,6 +9,9 @@
 #include <holdfast/err.h>
 #include <holdfast/job_queue.h>
 #include <holdfast/log_record.h>
+#include <holdfast/log_store.h>
+#include <holdfast/memory_stores.h>
+#include <holdfast/meta_table.h>
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
 #include <holdfast/storage.h>

@@ -12,6 +12,7 @@
 #include <holdfast/clock.h>
 #include <holdfast/formats.h>
 #include <holdfast/mark_row.h>
+#include <holdfast/memory_stores.h>
 #include <holdfast/node_identity.h>
 #include <holdfast/panic.h>
 

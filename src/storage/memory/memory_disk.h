@@ -4,10 +4,14 @@
 #define STORAGE_MEMORY_MEMORY_DISK_H
 
 #include <holdfast/blob.h>
+#include <holdfast/directory_identity.h>
 #include <holdfast/err.h>
+#include <holdfast/meta_table.h>
 #include <holdfast/raft.h>
 #include <holdfast/row_stream.h>
+#include <holdfast/set_aside.h>
 #include <holdfast/snapshot_info.h>
+#include <holdfast/state_store.h>
 #include <holdfast/storage.h>
 #include <holdfast/verify.h>
 

@@ -10,8 +10,11 @@
 #include <holdfast/err.h>
 #include <holdfast/job_queue.h>
 #include <holdfast/limits.h>
+#include <holdfast/memory_stores.h>
 #include <holdfast/panic.h>
 #include <holdfast/row_stream.h>
+#include <holdfast/snapshot_store.h>
+#include <holdfast/state_store.h>
 #include <holdfast/storage.h>
 #include <holdfast/verify.h>
 

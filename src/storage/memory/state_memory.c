@@ -6,9 +6,12 @@
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/job_queue.h>
+#include <holdfast/memory_stores.h>
+#include <holdfast/meta_table.h>
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
 #include <holdfast/row_stream.h>
+#include <holdfast/state_store.h>
 #include <holdfast/storage.h>
 
 #include <stdlib.h>

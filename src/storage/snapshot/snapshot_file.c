@@ -1,16 +1,16 @@
 /* snapshot_file.c - verifies a backup, or the data file of a state, and reads it in place. */
 #include "../lmdb/lmdb_env.h"
-#include "../lmdb/state_env.h"
+#include "../lmdb/state_lmdb.h"
 #include "../lmdb_internals/page_check.h"
-#include "snapshot_private.h"
 #include "state_stream.h"
+#include "stream_view.h"
+#include "verify_steps.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/checksum.h>
-#include <holdfast/err.h>
 #include <holdfast/progress.h>
 #include <holdfast/row_stream.h>
-#include <holdfast/storage.h>
+#include <holdfast/snapshot_file.h>
 #include <holdfast/verify.h>
 
 #include <errno.h>

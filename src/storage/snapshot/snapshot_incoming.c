@@ -9,25 +9,23 @@
 #include "../files.h"
 #include "../lmdb/allocation.h"
 #include "../lmdb/ballast.h"
-#include "../lmdb/bulk_load.h"
 #include "../lmdb/lmdb_env.h"
 #include "../lmdb/loop_reader.h"
 #include "../lmdb/state_env.h"
+#include "../lmdb/state_lmdb.h"
 #include "../lmdb_internals/page_check.h"
 #include "../writer_thread.h"
-#include "snapshot_info.h"
-#include "snapshot_private.h"
+#include "snapshot_incoming.h"
 #include "snapshot_swap.h"
-#include "state_stream.h"
 
-#include <holdfast/blob.h>
-#include <holdfast/err.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
 #include <holdfast/row_stream.h>
+#include <holdfast/set_aside.h>
 #include <holdfast/snapshot_info.h>
+#include <holdfast/snapshot_store.h>
+#include <holdfast/state_store.h>
 #include <holdfast/storage.h>
-#include <holdfast/verify.h>
 
 #include <errno.h>
 #include <fcntl.h>

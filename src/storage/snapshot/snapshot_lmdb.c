@@ -6,17 +6,24 @@
  * threads. */
 #include "../lmdb/lmdb_env.h"
 #include "../lmdb/state_env.h"
+#include "../lmdb/state_lmdb.h"
 #include "../writer_thread.h"
-#include "snapshot_private.h"
+#include "snapshot_incoming.h"
+#include "snapshot_outgoing.h"
+#include "verify_steps.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
 #include <holdfast/clock.h>
+#include <holdfast/data_directory.h>
 #include <holdfast/err.h>
 #include <holdfast/job_queue.h>
 #include <holdfast/limits.h>
+#include <holdfast/lmdb_stores.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
+#include <holdfast/snapshot_store.h>
+#include <holdfast/state_store.h>
 #include <holdfast/storage.h>
 #include <holdfast/verify.h>
 

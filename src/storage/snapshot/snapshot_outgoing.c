@@ -5,22 +5,24 @@
  * first scan verifies the rows, computes the size and the checksum to announce, and notes the
  * offset and the first key of each block.  A later read encodes the blocks that it needs again,
  * from those keys on. */
+#include "snapshot_outgoing.h"
+
 #include "../crash_point.h"
 #include "../disk_size.h"
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
 #include "../lmdb/state_env.h"
+#include "../lmdb/state_lmdb.h"
 #include "../lmdb_internals/page_access.h"
 #include "../writer_thread.h"
-#include "snapshot_private.h"
 #include "snapshot_swap.h"
 #include "state_stream.h"
 
 #include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
-#include <holdfast/err.h>
 #include <holdfast/log.h>
 #include <holdfast/row_stream.h>
+#include <holdfast/snapshot_store.h>
+#include <holdfast/state_store.h>
 #include <holdfast/storage.h>
 #include <holdfast/verify.h>
 

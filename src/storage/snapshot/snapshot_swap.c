@@ -16,8 +16,10 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/log.h>
+#include <holdfast/meta_table.h>
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
+#include <holdfast/set_aside.h>
 #include <holdfast/shortage.h>
 #include <holdfast/text.h>
 

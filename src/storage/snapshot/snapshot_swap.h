@@ -2,8 +2,8 @@
 #ifndef STORAGE_SNAPSHOT_SNAPSHOT_SWAP_H
 #define STORAGE_SNAPSHOT_SNAPSHOT_SWAP_H
 
+#include <holdfast/directory_identity.h>
 #include <holdfast/err.h>
-#include <holdfast/storage.h>
 
 #define STATE_DIRECTORY "state"
 /* A node renames its state's data.mdb to this, if it must give up the state to get disk space for a

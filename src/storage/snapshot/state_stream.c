@@ -3,7 +3,7 @@
 #include "state_stream.h"
 
 #include "../format_version.h"
-#include "snapshot_private.h"
+#include "verify_steps.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/formats.h>

@@ -5,7 +5,7 @@
 
 #include <holdfast/err.h>
 #include <holdfast/row_stream.h>
-#include <holdfast/storage.h>
+#include <holdfast/state_store.h>
 #include <holdfast/verify.h>
 
 /* Calls `fn` for each row of the state that belongs in a snapshot, ordered by table and key.  It

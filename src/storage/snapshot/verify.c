@@ -15,7 +15,7 @@
 #include "../meta_rows.h"
 #include "../value_checksum.h"
 #include "snapshot_info.h"
-#include "snapshot_private.h"
+#include "verify_steps.h"
 
 #include <holdfast/checksum.h>
 #include <holdfast/formats.h>

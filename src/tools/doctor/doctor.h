@@ -5,6 +5,7 @@
 
 #include <holdfast/client.h>
 #include <holdfast/connect.h>
+#include <holdfast/directory_scan.h>
 #include <holdfast/json.h>
 #include <holdfast/limits.h>
 #include <holdfast/member_report.h>

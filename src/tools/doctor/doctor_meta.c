@@ -4,9 +4,9 @@
 
 #include <holdfast/err.h>
 #include <holdfast/mark_row.h>
+#include <holdfast/meta_table.h>
 #include <holdfast/raft.h>
 #include <holdfast/readonly.h>
-#include <holdfast/storage.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>

@@ -4,13 +4,14 @@
 #include "doctor.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/data_directory.h>
 #include <holdfast/err.h>
 #include <holdfast/kv.h>
 #include <holdfast/node.h>
 #include <holdfast/progress.h>
 #include <holdfast/readonly.h>
+#include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/storage.h>
 #include <holdfast/text.h>
 #include <holdfast/verify.h>
 

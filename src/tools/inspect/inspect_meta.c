@@ -5,8 +5,10 @@
 #include <holdfast/command_line.h>
 #include <holdfast/err.h>
 #include <holdfast/json.h>
+#include <holdfast/meta_table.h>
 #include <holdfast/raft.h>
 #include <holdfast/readonly.h>
+#include <holdfast/state_store.h>
 #include <holdfast/storage.h>
 #include <holdfast/text.h>
 

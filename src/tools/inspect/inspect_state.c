@@ -11,8 +11,9 @@
 #include <holdfast/err.h>
 #include <holdfast/json.h>
 #include <holdfast/limits.h>
+#include <holdfast/meta_table.h>
 #include <holdfast/readonly.h>
-#include <holdfast/storage.h>
+#include <holdfast/state_store.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>

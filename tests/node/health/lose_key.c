@@ -3,6 +3,8 @@
 #include "src/statemachine/mvcc/rows.h"
 
 #include <holdfast/checksum.h>
+#include <holdfast/data_directory.h>
+#include <holdfast/lmdb_stores.h>
 #include <holdfast/statemachine.h>
 
 #include <inttypes.h>

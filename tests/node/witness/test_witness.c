@@ -15,6 +15,7 @@
 
 #include <holdfast/log.h>
 #include <holdfast/mark_row.h>
+#include <holdfast/snapshot_store.h>
 
 enum { W = 2, SETTLE_MS = 5000 };
 

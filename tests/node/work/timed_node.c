@@ -10,6 +10,8 @@
 
 #include <unistd.h>
 
+#include <holdfast/lmdb_stores.h>
+
 enum { SKIPPED_MS = 10, FLUSH_POLL_US = 200 };
 
 static void ignore_wake(void *arg)

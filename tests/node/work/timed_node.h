@@ -5,6 +5,7 @@
 #ifndef TESTS_WORK_TIMED_NODE_H
 #define TESTS_WORK_TIMED_NODE_H
 
+#include <holdfast/data_directory.h>
 #include <holdfast/node.h>
 
 /* Processor time, and the units of work that stand for that time. */

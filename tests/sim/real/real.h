@@ -20,6 +20,8 @@
 #include "tests/sim/machine.h"
 #include "tests/sim/sim.h"
 
+#include <holdfast/snapshot_store.h>
+
 enum {
     REAL_KEYS_MAX = 8,
     REAL_CLIENTS_MAX = 8,

@@ -6,6 +6,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include <holdfast/memory_stores.h>
+
 static struct real_world *the_world;
 
 struct real_world *real_world(void)

@@ -9,6 +9,7 @@
 #include "tests/storage/memory_faults.h"
 
 #include <holdfast/cluster_version.h>
+#include <holdfast/memory_stores.h>
 
 #include <inttypes.h>
 

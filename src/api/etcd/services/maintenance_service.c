@@ -17,8 +17,8 @@
 #include <holdfast/node.h>
 #include <holdfast/obstacle.h>
 #include <holdfast/op.h>
+#include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/storage.h>
 
 #include <inttypes.h>
 #include <src/api/etcd/etcd.pb-c.h>

@@ -11,6 +11,7 @@
 #include "../../respond.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/directory_identity.h>
 #include <holdfast/err.h>
 #include <holdfast/json.h>
 #include <holdfast/leader_view.h>
@@ -20,7 +21,6 @@
 #include <holdfast/node_identity.h>
 #include <holdfast/op.h>
 #include <holdfast/raft.h>
-#include <holdfast/storage.h>
 
 #include <stdio.h>
 

@@ -1,4 +1,4 @@
-/* set_aside.c - copies the log entries that a snapshot is about to erase to a log of their own, in
+/* set_aside_entries.c - copies the log entries that a snapshot is about to erase to a new log, in
  * case the snapshot does not include them.
  *
  * The new log lies in a folder with the layout of a data directory, so that `holdfast inspect` and
@@ -10,13 +10,16 @@
 #include "../lmdb/log_row.h"
 #include "../meta_rows.h"
 #include "../snapshot/snapshot_swap.h"
-#include "datadir.h"
+#include "create.h"
+#include "set_aside_entries.h"
 
-#include <holdfast/err.h>
+#include <holdfast/data_directory.h>
 #include <holdfast/log.h>
 #include <holdfast/log_record.h>
+#include <holdfast/log_store.h>
+#include <holdfast/meta_table.h>
 #include <holdfast/raft.h>
-#include <holdfast/storage.h>
+#include <holdfast/set_aside.h>
 
 #include <errno.h>
 #include <inttypes.h>

@@ -1,0 +1,116 @@
+/* data_directory.h - creates, checks and locks the directory that holds a node's log and state.
+ *
+ * A directory is created atomically, either empty or from a backup: after a crash, it holds a
+ * complete node or none.  To read a directory without locking it, use directory_scan.h and
+ * readonly.h. */
+#ifndef HOLDFAST_DATA_DIRECTORY_H
+#define HOLDFAST_DATA_DIRECTORY_H
+
+#include <holdfast/directory_identity.h>
+#include <holdfast/err.h>
+#include <holdfast/state_store.h>
+#include <holdfast/storage.h>
+
+struct snapshot_file;
+
+/* An open data directory, with the LMDB environments `log/` and `state/`.  It is locked against
+ * other processes until it is closed. */
+struct data_directory {
+    char *path;
+    int lock_fd;
+    bool created; /* True if data_directory_open has just created the node's files. */
+    struct identity identity;
+    /* Describes damage that was found in the state, such as "has 1 damaged row".  It is empty if
+     * none was found. */
+    char damage[STORAGE_MESSAGE_MAX];
+    /* True if the state counts as damaged only because this node removed it, to get disk space for
+     * a snapshot. */
+    bool discarded;
+};
+
+/* How much of a data directory is verified at startup, before LMDB opens the files and trusts their
+ * pages. */
+enum startup_check {
+    CHECK_NONE, /* Skip the check, because the state is too large to verify at every start. */
+    /* Verify the state, and also the page structure of the log if the log is small. */
+    CHECK_ROUTINE,
+    CHECK_REQUESTED, /* Verify the state and the whole log, including every entry's checksum. */
+};
+/* Returns the check that this start should make on the data directory `path`. */
+enum startup_check data_directory_check_due(const char *path);
+/* Makes each later start verify the whole directory, until one finds it undamaged.  Returns false
+ * if the request could not be stored.  This function may be called in a signal handler. */
+bool data_directory_request_check(const char *path);
+/* Opens and locks the data directory `path`, and creates it if necessary.  `identity` describes
+ * this node, and receives the directory's incarnation.
+ *
+ * Fails with ERR_LOCKED, ERR_FOREIGN, ERR_IO, ERR_NO_SPACE or ERR_CORRUPT, and `message` then says
+ * what to do.  A damaged log is ERR_CORRUPT.  A damaged state is not an error, because peers can
+ * replace it: the result's `damage` reports it. */
+MUST_CHECK enum err data_directory_open(const char *path, struct identity *identity,
+                                        enum startup_check check, struct data_directory **out,
+                                        char *message);
+/* Unlocks the directory and frees `dir`, which may be NULL. */
+void data_directory_close(struct data_directory *dir);
+/* If this process runs as root, makes it access files with the rights of the directory's owner, so
+ * that it creates no files that belong to root.  For a new directory, the parent's owner counts.
+ * Call this before using the directory or starting a thread. */
+MUST_CHECK enum err data_directory_act_as_owner(const char *path, char *message);
+/* Prepares for a start on a full disk, where even opening the existing files may need new blocks.
+ * Call this before reading the directory. */
+void data_directory_prepare_start(const char *path);
+/* Reads the identity of the data directory `path` without locking it.  Returns ERR_NOT_FOUND if the
+ * directory holds no node yet.  The errors ERR_IO, ERR_CORRUPT and ERR_FOREIGN come with a
+ * `message`. */
+MUST_CHECK enum err data_directory_identity(const char *path, struct identity *out, char *message);
+
+/* Removes the log and the state from `path` if its node has never voted or stored an entry, so that
+ * another node can safely use the directory.  Otherwise returns ERR_NOT_FOUND, and changes
+ * nothing. */
+MUST_CHECK enum err data_directory_clear_unused(const char *path, char *message);
+
+/* ---- Creating a data directory from a backup */
+
+/* Says how `holdfast restore` adapts a backup's state for the new cluster. */
+struct adoption {
+    /* Changes the restored state before the new directory becomes valid.  It must wait until the
+     * jobs that it submits are durable.  This pointer may be NULL. */
+    enum err (*edit)(void *arg, struct state_store *state);
+    void *arg;
+    /* The size of LMDB's map while `edit` runs.  0 selects the default size. */
+    uint64_t state_map_bytes;
+};
+
+/* These empty files mark a data directory that is about to get its data from a backup, or from a
+ * running cluster.  If the process crashes first, the marker keeps the next start from creating an
+ * empty cluster there.  The markers are removed once the directory holds a node. */
+#define RESTORING_FILE "RESTORING"
+#define JOINING_FILE "JOINING"
+
+/* Records what data_directory_announce_restore has created, so that it can be removed again. */
+struct restore_announcement {
+    bool has_made_marker;
+    /* How many directories at the end of the path did not exist before. */
+    unsigned directories_made;
+};
+/* Creates the directory `path` with the marker RESTORING_FILE in it.  Call this before verifying a
+ * backup, which can take long.  It also calls data_directory_act_as_owner.  Returns ERR_FOREIGN if
+ * `path` already holds a node. */
+MUST_CHECK enum err
+data_directory_announce_restore(const char *path, struct restore_announcement *out, char *message);
+/* Removes what data_directory_announce_restore has created, for a backup that turned out to be
+ * unusable.  A marker that an earlier restore left stays. */
+void data_directory_withdraw_restore(const char *path, const struct restore_announcement *made);
+
+/* Atomically creates the data directory `path` from the backup `file`.  The new log is empty, and
+ * begins after the backup's index and term.  `identity` describes the new node, and receives a new
+ * incarnation.  The state drops the backup's list of members, and from now on belongs to the
+ * cluster in `identity`.
+ *
+ * Returns ERR_FOREIGN if `path` already holds a node.  After any other failure, and after a crash,
+ * the marker RESTORING_FILE remains in the directory. */
+MUST_CHECK enum err data_directory_restore(const char *path, struct identity *identity,
+                                           const struct snapshot_file *file,
+                                           const struct adoption *adopt, char *message);
+
+#endif

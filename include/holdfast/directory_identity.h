@@ -1,0 +1,46 @@
+/* directory_identity.h - the identity that ties a data directory to one node of one cluster.
+ * The directory holds the node's votes, so no other node may ever use it. */
+#ifndef HOLDFAST_DIRECTORY_IDENTITY_H
+#define HOLDFAST_DIRECTORY_IDENTITY_H
+
+#include <holdfast/limits.h>
+#include <holdfast/meta_table.h>
+#include <holdfast/node_identity.h>
+#include <holdfast/raft.h>
+
+/* Says which node of which cluster a data directory belongs to.  It is stored when the directory is
+ * created, and must match at each later start. */
+struct identity {
+    uint64_t cluster;
+    raft_id id;
+    /* A random id for this data directory, generated at its creation.  It lets other nodes notice
+     * that a member's directory was wiped. */
+    unsigned char incarnation[INCARNATION_SIZE];
+    /* True if a joining node has generated `incarnation` before creating the directory.  This flag
+     * is not stored. */
+    bool incarnation_chosen;
+    bool witness; /* True for a member that votes but stores no data.  This never changes. */
+    char name[NODE_NAME_MAX + 1];
+    /* The node's address for its peers.  It is empty after `holdfast recover`, until the node
+     * starts. */
+    char raft_addr[ADDRESS_MAX + 1];
+    /* The raft addresses of the cluster's first members, sorted and separated by commas. */
+    char members[META_TEXT_MAX];
+    /* The id of the cluster that this node was in before `holdfast recover`, or 0 if the node was
+     * never recovered. */
+    uint64_t recovered_from;
+    raft_index recovered_at; /* The index of the last log entry that `holdfast recover` wrote. */
+    /* Names the cluster from which this one was restored or recovered.  The field is all 0 in a
+     * cluster that began empty, so read it through identity_lineage. */
+    struct lineage lineage;
+};
+
+/* Returns the identity's `lineage`, but with the cluster's own id as the origin if the cluster was
+ * never restored or recovered. */
+static inline struct lineage identity_lineage(const struct identity *identity)
+{
+    return identity->lineage.founded_ms != 0 ? identity->lineage
+                                             : (struct lineage){ .origin = identity->cluster };
+}
+
+#endif

@@ -1,0 +1,52 @@
+/* directory_scan.h - reports what a data directory contains, whether or not its node is running.
+ * It neither locks nor changes anything, and does not open the files with LMDB, so it is safe on
+ * damaged files. */
+#ifndef HOLDFAST_DIRECTORY_SCAN_H
+#define HOLDFAST_DIRECTORY_SCAN_H
+
+#include <holdfast/err.h>
+#include <holdfast/readonly.h>
+#include <holdfast/snapshot_info.h>
+
+struct directory_scan {
+    /* Whether the directory exists, and has the file LOCK, the log's data file and the state's data
+     * file. */
+    bool exists, lock, log, state;
+    /* Whether the temporary folders `creating`, `state.old` and `snapshot.incoming` exist. */
+    bool creating, old_state, incoming;
+    bool restoring; /* True if the marker file of an unfinished restore exists. */
+    /* True if the folder `set-aside.log` exists, with log entries that a snapshot replaced. */
+    bool entries_set_aside;
+    /* The name of one file that is not Holdfast's.  It is empty if there is none. */
+    char other[256];
+    bool running; /* True if a process holds the directory's lock. */
+    /* The pid of the process that holds the lock, or 0 if that process is in another pid
+     * namespace. */
+    long holder;
+    /* True if a snapshot is being received and its file `info` is readable.  Only then are the next
+     * two fields valid. */
+    bool incoming_known;
+    bool incoming_verified;
+    struct snapshot_info incoming_info;
+    /* The free space and the size of the file system.  `disk_bytes` is 0 if it has no size
+     * limit. */
+    uint64_t disk_free_bytes, disk_bytes;
+    /* True if the two sizes above are those of a quota, not of the whole file system. */
+    bool disk_is_quota;
+};
+
+/* Fills in *out for the data directory `path`.  Returns ERR_NOT_FOUND if the directory does not
+ * exist, ERR_IO if it cannot be read, and ERR_FOREIGN if its files are from another version of
+ * LMDB.  `message` has the details. */
+MUST_CHECK enum err directory_scan(const char *path, struct directory_scan *out, char *message);
+
+/* Calls `fn` for each row of the `meta` table that is reachable and matches its checksum.  It reads
+ * the file without LMDB, so it is safe on a damaged file.  The slices are valid only during the
+ * callback. */
+void directory_scan_rows(const char *path, enum readonly_env which, readonly_row_fn *fn, void *arg);
+/* Returns ERR_FOREIGN, with advice in `message`, if the log or the state has a format or a cluster
+ * version that this program does not support.  It is safe on a damaged file, and ignores damaged
+ * rows. */
+MUST_CHECK enum err directory_scan_versions(const char *path, char *message);
+
+#endif

@@ -1,0 +1,135 @@
+/* log_store.h - stores Raft's entries, term and vote, and a table of text rows named `meta`.
+ *
+ * The caller describes each write in a `struct log_job`.  The store writes the jobs in the order
+ * of their submission, and returns each one only when it is durable.  storage.h has the rules
+ * that all stores share. */
+#ifndef HOLDFAST_LOG_STORE_H
+#define HOLDFAST_LOG_STORE_H
+
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/job_queue.h>
+#include <holdfast/meta_table.h>
+#include <holdfast/raft.h>
+#include <holdfast/set_aside.h>
+#include <holdfast/shortage.h>
+#include <holdfast/storage.h>
+
+struct log_entry {
+    struct slice record; /* The entry's header and payload, as record_encode writes them. */
+    struct blob *owner; /* The buffer that contains `record`.  The job holds one reference to it. */
+};
+
+/* One durable write to the log.  All parts of a job are written in one transaction.  For example,
+ * on a log with the entries 1..7:
+ *
+ *       first = 8, n = 2    appends 8 and 9
+ *       first = 6, n = 1    erases 6 and 7, then stores a new 6 (a conflict with the leader)
+ *       base = 4            compacts the log to 5..7 */
+struct log_job {
+    struct job_link link; /* The store uses this field to queue the job. */
+    /* The number that the Raft core gave this write, so that messages can wait until the write is
+     * durable.  It is 0 if the core did not ask for the write. */
+    raft_ticket ticket;
+    /* If true, the job stores `term` and `vote`. */
+    bool save_vote;
+    raft_term term;
+    raft_id vote;
+    /* If `base` is not 0, the job first compacts the log: it erases all entries up to that index,
+     * and stores the index with `base_term`.  A `base` below the log's current one is ignored. */
+    raft_index base;
+    raft_term base_term;
+    /* If `first` is not 0, the job erases all entries from that index on, and then stores the `n`
+     * new entries at first, first + 1, and so on. */
+    raft_index first;
+    uint32_t n;
+    struct log_entry *entries; /* The job owns this array of `n` entries. */
+    uint32_t n_meta;
+    struct meta_put *meta; /* The job owns this array of `n_meta` rows. */
+    /* A job that installs a snapshot may ask for a copy of the entries that it erases.  The store
+     * makes that copy durable before it writes the job. */
+    struct set_aside set_aside;
+    /* The submitter may note its clock here, for its own statistics.  The store ignores the
+     * field. */
+    uint64_t submitted_us;
+};
+
+/* Returns a zeroed job, with `n` and `n_meta` set and both arrays allocated. */
+struct log_job *log_job_new(uint32_t n_entries, uint32_t n_meta);
+/* Frees the job, and releases its reference to each entry's buffer.  `job` may be NULL. */
+void log_job_free(struct log_job *job);
+
+/* The contents of the log that the Raft core needs in order to start. */
+struct log_boot {
+    raft_term term;
+    raft_id vote;
+    /* The index of the last entry that was compacted away, or 0 if the log was never compacted. */
+    raft_index base;
+    raft_term base_term;
+    /* The indexes of the stored entries.  An empty log has first == base + 1 and last == base. */
+    raft_index first, last;
+    /* For each term in the log, the index of its first entry.  The caller must free this array. */
+    struct raft_run *runs;
+    uint32_t n_runs;
+};
+
+struct log_stats {
+    uint64_t commits, entries_written, bytes_written;
+    /* The sum and the maximum of the times that LMDB's commits took. */
+    uint64_t commit_us_total, commit_us_max;
+    /* `map_bytes` is the size of LMDB's map.  `used_bytes` counts only the pages in use, so the
+     * file may be larger. */
+    uint64_t map_bytes, used_bytes;
+    struct store_space space;
+};
+
+struct log_store;
+
+/* Receives a job that is durable, and takes ownership of it. */
+typedef void log_done_fn(void *arg, struct log_job *job);
+/* Receives the log's entries one by one, and returns false to stop.  `record` stays valid until the
+ * store's `read` returns, so a long read may hold many copied records in memory. */
+typedef bool log_read_fn(void *arg, raft_index index, struct slice record);
+/* Receives the result of the log store's `rewrite`.  `shortage` explains ERR_NO_SPACE. */
+typedef void log_rewritten_fn(void *arg, enum err err, enum shortage shortage);
+
+struct log_store_ops {
+    /* Queues the job for writing, and takes ownership of it. */
+    void (*submit)(struct log_store *, struct log_job *job);
+    /* Calls `done` for each job that has become durable, oldest first. */
+    void (*drain)(struct log_store *, log_done_fn *done, void *arg);
+    /* Calls `fn` for each durable entry from index `first` on, until `fn` returns false.  Returns
+     * ERR_NOT_FOUND if the log has no entry `first`, and ERR_CORRUPT if a record does not match its
+     * checksum. */
+    enum err (*read)(struct log_store *, raft_index first, log_read_fn *fn, void *arg);
+    /* Reads the term, the vote and the bounds of the log.  Returns ERR_CORRUPT if the log is
+     * damaged. */
+    enum err (*boot)(struct log_store *, struct log_boot *out);
+    /* Copies the text of the `meta` row `key` to `out`, which has META_TEXT_MAX bytes.  It sees
+     * only rows that are durable.  Returns ERR_NOT_FOUND if the row does not exist.  A damaged row
+     * ends the process. */
+    enum err (*meta_get)(struct log_store *, const char *key, char *out);
+    /* Defragments the log: after the jobs that are already queued, replaces its file by a packed
+     * copy.  This is safe against crashes.  A later `drain` calls `done`, and no second rewrite may
+     * begin before that.  If the result is ERR_NO_SPACE, ERR_IO or ERR_CORRUPT, the old file stays
+     * in use.  The in-memory store has no file, so there this pointer is NULL. */
+    void (*rewrite)(struct log_store *, log_rewritten_fn *done, void *arg);
+    /* Allocates disk blocks in the background, until the store's `allocated_bytes` is at least
+     * `bytes`, and then wakes the event loop.  If the file system refuses, the store reports
+     * `was_refused` for a second.  The call is ignored while the data file is being replaced.
+     * A new file may report fewer allocated bytes than it uses, because it does not have the
+     * reserve for LMDB's free list yet. */
+    void (*allocate)(struct log_store *, uint64_t bytes);
+    void (*stats)(struct log_store *, struct log_stats *out);
+    /* Writes the queued jobs, unless they lack space, and frees the store.  It calls no
+     * callbacks. */
+    void (*close)(struct log_store *);
+};
+
+struct log_store { /* Each implementation of the log store has this struct as its first member. */
+    const struct log_store_ops *ops;
+    /* The total time that reads have waited for pages that were not in the page cache. */
+    uint64_t waited_us;
+};
+
+#endif

@@ -1,0 +1,27 @@
+/* memory_stores.h - the three stores on a simulated disk in memory, for --storage=memory, the
+ * tests and the simulator. */
+#ifndef HOLDFAST_MEMORY_STORES_H
+#define HOLDFAST_MEMORY_STORES_H
+
+#include <holdfast/directory_identity.h>
+#include <holdfast/log_store.h>
+#include <holdfast/snapshot_store.h>
+#include <holdfast/state_store.h>
+#include <holdfast/storage.h>
+
+/* A simulated disk.  It keeps its contents when the stores on it are closed, so a test can restart
+ * a node. */
+struct memory_disk;
+
+struct memory_disk *memory_disk_new(const struct identity *identity);
+/* Frees the disk, which may be NULL.  All its stores must be closed. */
+void memory_disk_free(struct memory_disk *disk);
+
+/* These functions open a store on `disk`, at most one of each kind.  `options` may be NULL. */
+struct log_store *log_memory_open(struct memory_disk *disk, const struct storage_options *options);
+struct state_store *state_memory_open(struct memory_disk *disk,
+                                      const struct storage_options *options);
+struct snapshot_store *snapshot_memory_open(struct memory_disk *disk,
+                                            const struct storage_options *options);
+
+#endif

@@ -1,0 +1,35 @@
+/* set_aside.h - keeps a copy of a node's own data when a snapshot is about to replace it.
+ *
+ * A leader normally has every committed entry, so its snapshot includes all that a follower has
+ * acknowledged.  That fails if members have lost data.  The follower may then have the only copy
+ * of some writes, which must not be deleted. */
+#ifndef HOLDFAST_SET_ASIDE_H
+#define HOLDFAST_SET_ASIDE_H
+
+#include <holdfast/raft.h>
+
+/* Installing a snapshot erases a node's own data.  If the snapshot is not known to include all of
+ * that data, the node first sets the data aside: it keeps a copy in a folder, for the operator. */
+struct set_aside {
+    enum {
+        SET_ASIDE_NOTHING,
+        /* Keep the log entries.  They replace any entries that were set aside earlier. */
+        SET_ASIDE_ENTRIES,
+        SET_ASIDE_STATE, /* Keep the log entries, and also the state that the snapshot replaces. */
+    } what;
+    struct raft_position after; /* Only the log entries after this position are kept. */
+};
+
+/* Data that was set aside is in subfolders of the data directory.  Each subfolder has the layout of
+ * a data directory itself, so that the offline tools can read it. */
+#define SET_ASIDE_ENTRIES_DIRECTORY "set-aside.log"
+enum { SET_ASIDE_STATES_MAX = 8 };
+/* Returns the name of the folder for a state that was set aside: "set-aside" for slot 0,
+ * "set-aside.2" for slot 1, and so on.  `slot` must be below SET_ASIDE_STATES_MAX. */
+const char *set_aside_folder(unsigned slot);
+/* Returns how many states have been set aside in the data directory `path`. */
+unsigned set_aside_states(const char *path);
+/* Returns true if the data directory `path` contains SET_ASIDE_ENTRIES_DIRECTORY. */
+bool set_aside_has_entries(const char *path);
+
+#endif

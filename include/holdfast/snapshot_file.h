@@ -1,0 +1,32 @@
+/* snapshot_file.h - verifies a backup file, and reads it in place as a state store. */
+#ifndef HOLDFAST_SNAPSHOT_FILE_H
+#define HOLDFAST_SNAPSHOT_FILE_H
+
+#include <holdfast/err.h>
+#include <holdfast/snapshot_info.h>
+#include <holdfast/state_store.h>
+
+struct verifier;
+
+/* A backup file that snapshot_file_open has verified and mapped into memory. */
+struct snapshot_file {
+    struct snapshot_info info;
+    struct state_store *store; /* The backup's contents, as a state store that can only be read. */
+    void *map;
+    size_t map_bytes;
+};
+
+/* Verifies and opens a backup, or the data.mdb of a state.  No process may be writing the file, so
+ * use readonly_verify for a running node.  Fails with ERR_NOT_FOUND, ERR_CORRUPT or ERR_IO, and
+ * verifier->fault then says why. */
+MUST_CHECK enum err snapshot_file_open(const char *path, struct verifier *verifier,
+                                       struct snapshot_file *file);
+/* Returns true if the file no longer has the checksum with which it was verified.  The file is
+ * mapped and not copied, so check this after reading from it. */
+bool snapshot_file_has_changed(const struct snapshot_file *file);
+/* Closes the file.  Call this even if snapshot_file_open has failed. */
+void snapshot_file_close(struct snapshot_file *file);
+/* Verifies the file at `path` as snapshot_file_open does, and closes it again. */
+MUST_CHECK enum err verify_snapshot(struct verifier *verifier, const char *path);
+
+#endif

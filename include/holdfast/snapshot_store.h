@@ -1,0 +1,120 @@
+/* snapshot_store.h - turns the state into a stream of rows, and such a stream into a new state.
+ *
+ * To send a snapshot, submit SNAPSHOT_COPY.  It fixes the current state as a stream, which can
+ * be read at any offset until it is dropped.  At most SNAPSHOT_FILES_MAX outgoing snapshots
+ * exist at a time, and none outlives the process.
+ *
+ * To receive a snapshot, submit SNAPSHOT_BEGIN, a SNAPSHOT_WRITE for each chunk, and
+ * SNAPSHOT_VERIFY.  Then call state_store_ops.install.  There is only one incoming snapshot at a
+ * time, in the folder `snapshot.incoming`.  Beginning the same snapshot again resumes its
+ * transfer, even after a restart.  Once the log job with the `meta` row `install` is submitted,
+ * do not submit BEGIN or ABORT until the installation is complete. */
+#ifndef HOLDFAST_SNAPSHOT_STORE_H
+#define HOLDFAST_SNAPSHOT_STORE_H
+
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/job_queue.h>
+#include <holdfast/shortage.h>
+#include <holdfast/snapshot_info.h>
+
+struct state_checks;
+
+enum {
+    SNAPSHOT_FILES_MAX = 10,
+    CONFIGURATION_TEXT_MAX = 8 * 1024,
+};
+
+enum snapshot_job_type {
+    /* Verifies the current state and makes it an outgoing snapshot.  Sets `info`, and sets `file`
+     * to a number that identifies the snapshot in later jobs.  Fails with ERR_CORRUPT if the state
+     * is damaged. */
+    SNAPSHOT_COPY,
+    /* Reads up to `size` bytes at `offset` of the outgoing snapshot `file` into `bytes`. */
+    SNAPSHOT_READ,
+    /* Writes the outgoing snapshot `file` to a temporary file, if the disk has space, so that it no
+     * longer pins pages of the state.  Submit this at most once successfully, and only if
+     * SNAPSHOT_COPY has set `streamed`. */
+    SNAPSHOT_SPOOL,
+    SNAPSHOT_DROP, /* Frees the outgoing snapshot `file`. */
+    /* Begins to receive the snapshot that `info` describes, and drops any other incoming snapshot.
+     * Sets `offset` to the number of its bytes that were received earlier, which may be all of
+     * them. */
+    SNAPSHOT_BEGIN,
+    /* Appends `bytes` to the incoming snapshot.  Fails with ERR_OUT_OF_RANGE if `offset` is not the
+     * end of the last write, or if the bytes go beyond info.size; BEGIN then tells where to resume.
+     * After ERR_CORRUPT, ERR_NO_SPACE or ERR_IO, the snapshot has been dropped. */
+    SNAPSHOT_WRITE,
+    /* Checks that the incoming snapshot is complete and as announced, and prepares it for
+     * installation.  If the check fails, the snapshot is dropped. */
+    SNAPSHOT_VERIFY,
+    SNAPSHOT_ABORT, /* Drops the incoming snapshot, and removes its files. */
+    /* Verifies the whole state file, slowly.  Fails with ERR_CORRUPT if the state is damaged.
+     * Submitting any other job cancels the scrub, which then fails with ERR_OVERLOADED. */
+    SNAPSHOT_SCRUB,
+    SNAPSHOT_END_SCRUB, /* Cancels a running scrub, as every job does, and does nothing else. */
+    /* Defragments the state: a packed copy of it becomes the verified incoming snapshot, in place
+     * of any other.  The copy gets `size` spare bytes allocated.  Sets `info`.  Do not write to the
+     * state until the copy is installed. */
+    SNAPSHOT_REWRITE,
+};
+
+struct snapshot_job {
+    struct job_link link;
+    enum snapshot_job_type type;
+    uint64_t file, offset;
+    size_t size;
+    /* For SNAPSHOT_WRITE, the submitter passes a reference here, and the store releases it.  For
+     * SNAPSHOT_READ, the store puts the result here, and the submitter releases it. */
+    struct blob *bytes;
+    struct snapshot_info info;
+    /* The job's result.  Besides ERR_IO, ERR_NO_SPACE and ERR_CORRUPT, a job can fail with:
+     *     ERR_NOT_FOUND    the snapshot does not exist
+     *     ERR_FOREIGN      SNAPSHOT_VERIFY found a snapshot of another cluster, and dropped it
+     *     ERR_OVERLOADED   SNAPSHOT_FILES_MAX outgoing snapshots exist already
+     * None of these errors ends the process. */
+    enum err err;
+    enum shortage shortage; /* If `err` is ERR_NO_SPACE, this says which resource ran out. */
+    /* An option of SNAPSHOT_BEGIN, for a disk that cannot hold both the snapshot and the current
+     * state.  If true, the store removes the state and ends the process.  The next start treats the
+     * state as damaged, and so fetches a snapshot. */
+    bool may_discard_state;
+    /* An option of SNAPSHOT_BEGIN: the installation will keep the old state in a folder.  The job
+     * fails with ERR_LOCKED if SET_ASIDE_STATES_MAX such folders exist already. */
+    bool sets_state_aside;
+    /* SNAPSHOT_COPY sets this if the snapshot is read directly from the state's file.  LMDB then
+     * cannot reuse any page that the state frees, until SNAPSHOT_SPOOL or SNAPSHOT_DROP. */
+    bool streamed;
+    /* The state machine's checks of the rows, for COPY, BEGIN, VERIFY and REWRITE.  If NULL, rows
+     * may have any contents. */
+    const struct state_checks *checks;
+    void *user; /* The submitter may store any pointer here.  The store ignores it. */
+    /* The progress of a SNAPSHOT_REWRITE, which any thread may read.  The total is 0 until it is
+     * known. */
+    atomic_uint_fast64_t done_bytes, total_bytes;
+};
+
+/* Returns why a job has failed, as words for a log line or an error message. */
+static inline const char *snapshot_job_failure(const struct snapshot_job *job)
+{
+    if (job->err == ERR_LOCKED)
+        return "all folders for a state that is set aside are taken";
+    return job->err == ERR_NO_SPACE ? shortage_cause(job->shortage) : err_text(job->err);
+}
+
+struct snapshot_store;
+typedef void snapshot_done_fn(void *arg, struct snapshot_job *job);
+
+struct snapshot_store_ops {
+    /* Queues the job.  The store borrows it until `drain` passes it to `done`. */
+    void (*submit)(struct snapshot_store *, struct snapshot_job *job);
+    void (*drain)(struct snapshot_store *, snapshot_done_fn *done, void *arg);
+    /* Waits for the running job to end, drops all outgoing snapshots, and frees the store. */
+    void (*close)(struct snapshot_store *);
+};
+
+struct snapshot_store {
+    const struct snapshot_store_ops *ops;
+};
+
+#endif

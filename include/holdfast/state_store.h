@@ -1,0 +1,168 @@
+/* state_store.h - stores the tables of the state machine, and changes them in atomic batches.
+ *
+ * A read sees only batches that are durable.  It verifies the checksum of each row that it
+ * returns.  storage.h has the rules that all stores share. */
+#ifndef HOLDFAST_STATE_STORE_H
+#define HOLDFAST_STATE_STORE_H
+
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/job_queue.h>
+#include <holdfast/limits.h>
+#include <holdfast/storage.h>
+
+/* Each table maps byte strings to byte strings.  docs/internals/STORAGE.md describes their rows. */
+enum state_table {
+    TABLE_META, /* Rows of readable text, such as the applied index and the current revision. */
+
+    /* The next six tables are equal on all nodes that have applied the same entries.  They are part
+     * of the digest, the checksum by which nodes compare their states. */
+    TABLE_KEYS,    /* Maps each live key to its latest change in TABLE_REVISIONS. */
+    TABLE_MEMBERS, /* Maps a member's id to the name and addresses that it announced. */
+    TABLE_AUTH,    /* Holds roles, tokens, and the clock by which tokens expire. */
+    TABLE_LEASES,
+    TABLE_LEASE_KEYS,  /* Has a row for each pair of a lease and a key that is bound to it. */
+    TABLE_IDEMPOTENCY, /* Holds the results of writes with an idempotency key, for retries. */
+
+    /* The last three tables hold the history of the keys.  They may differ between nodes, because
+     * each node deletes the compacted history at its own pace. */
+    TABLE_DELETED, /* Maps each deleted key to the position of its tombstone. */
+    /* Has a row for some of the changes of a key, so that a search need not follow a long history
+     * change by change. */
+    TABLE_VERSIONS,
+    /* Maps a position (a revision, and a number within it) to the change made there, with its
+     * value.  New rows go to the end of this table. */
+    TABLE_REVISIONS,
+    STATE_TABLES
+};
+
+static inline bool state_table_is_replicated(enum state_table table)
+{
+    return table >= TABLE_KEYS && table <= TABLE_IDEMPOTENCY;
+}
+
+/* A key in any table has 1 to STATE_KEY_MAX bytes.  That is enough for a client's key together with
+ * the ids or positions that some tables add to it. */
+enum { STATE_KEY_MAX = KEY_SIZE_MAX + 32 };
+
+/* This is the largest row (key, value and checksum) of which two fit into an LMDB page of 4 KiB.
+ * The store cuts a larger row into parts of at most one page. */
+enum { STATE_WHOLE_ROW_MAX = 2030 };
+
+struct state_change {
+    enum state_table table;
+    struct slice key;
+    struct slice value; /* If `value.data` is NULL, the change deletes the key. */
+};
+
+/* A batch of changes that is written in one transaction.  The submitter must keep the job, its keys
+ * and its values alive until `drain` returns the job. */
+struct state_job {
+    struct job_link link;
+    /* The `n` changes are sorted by table and then by key, and no key occurs twice. */
+    struct state_change *changes;
+    size_t n;
+    void *owner; /* The submitter may store any pointer here.  The store ignores it. */
+};
+
+struct state_stats {
+    uint64_t commits, changes_written, commit_us_total, commit_us_max;
+    uint64_t map_bytes, used_bytes;
+    /* The share of `used_bytes` that belongs to TABLE_REVISIONS and to large rows of any table.  It
+     * is 0 if it is not known. */
+    uint64_t revisions_bytes;
+    struct store_space space;
+};
+
+struct state_store;
+/* A cursor iterates over one table in key order.  It must be closed before its read ends. */
+struct state_cursor;
+
+typedef void state_done_fn(void *arg, struct state_job *job);
+/* Reports that a snapshot has been installed.  It has no error argument, because a failed
+ * installation ends the process. */
+typedef void state_installed_fn(void *arg);
+
+struct state_store_ops {
+    /* Queues the job for writing.  The store borrows the job until `drain` returns it. */
+    void (*submit)(struct state_store *, struct state_job *job);
+    /* Calls `done` for each job that has become durable, oldest first. */
+    void (*drain)(struct state_store *, state_done_fn *done, void *arg);
+
+    /* All gets and cursors between `read_begin` and `read_end` see one consistent state.  The
+     * slices that they return stay valid until `read_end`, except that a cursor keeps only its last
+     * two rows valid.  Reads cannot be nested.  End a read before returning to the event loop,
+     * because an open read keeps LMDB from reusing freed pages. */
+    enum err (*read_begin)(struct state_store *);
+    void (*read_end)(struct state_store *);
+    /* A read returns each large row as a copy in the heap, and counts the copies in the store's
+     * `copies`.  This function frees the copies made since that counter had the given value, which
+     * invalidates their slices.  The rows that open cursors hold stay valid.  The pointer is NULL
+     * in a store that makes no copies. */
+    void (*release)(struct state_store *, size_t copies);
+    /* Looks up `key`.  Returns ERR_NOT_FOUND if the table does not have it. */
+    enum err (*get)(struct state_store *, enum state_table, struct slice key, struct slice *value);
+    struct state_cursor *(*cursor_open)(struct state_store *, enum state_table);
+    void (*cursor_close)(struct state_cursor *);
+    /* Moves the cursor to the first key >= `key`, or with `backward` to the last key <= `key`.  An
+     * empty `key` means the first or the last key of the table.  Returns ERR_NOT_FOUND if there is
+     * no such key.  If `value` is NULL, a large row's value is neither read nor verified. */
+    enum err (*seek)(struct state_cursor *, struct slice key, bool backward,
+                     struct slice *found_key, struct slice *value);
+    /* Moves the cursor to the next key, or with `backward` to the previous key.  Returns
+     * ERR_NOT_FOUND at the end of the table.  `value` may be NULL. */
+    enum err (*step)(struct state_cursor *, bool backward, struct slice *found_key,
+                     struct slice *value);
+    /* Counts rows faster than `step` does.  Moves the cursor forward by at most *steps rows, but
+     * only over keys below `bound`; an empty `bound` means no limit.  It may stop earlier, and sets
+     * *steps to the number of rows that it moved.  It verifies only the row where it stops, because
+     * damage in the others would not change their number.  This pointer may be NULL. */
+    enum err (*skip)(struct state_cursor *, struct slice bound, uint64_t *steps,
+                     struct slice *found_key);
+
+    /* Replaces the whole state by the incoming snapshot that SNAPSHOT_VERIFY has accepted.  The
+     * log's `meta` row `install` must already be durable, with the snapshot's "<index> <term>", so
+     * that a start after a crash finishes the installation.
+     *
+     * A later `drain` calls `done`.  Until then, reads see the old state, and no job may be
+     * submitted.  A job that is already queued is written first.  If that job has to wait for
+     * space, it is dropped, and `drain` never returns it. */
+    void (*install)(struct state_store *, state_installed_fn *done, void *arg);
+
+    /* Allocates disk blocks in the background, until the store's `allocated_bytes` is at least
+     * `bytes`.  The details are the same as for log_store_ops.allocate. */
+    void (*allocate)(struct state_store *, uint64_t bytes);
+    void (*stats)(struct state_store *, struct state_stats *out);
+    void (*close)(struct state_store *);
+};
+
+struct state_store {
+    const struct state_store_ops *ops;
+    /* True if the state's file was found damaged at startup.  The store then appears empty until a
+     * snapshot is installed. */
+    bool damaged;
+    /* True if `damaged` is set only because this node removed its own state, to get disk space for
+     * a snapshot. */
+    bool discarded;
+    /* The number of large rows that the current read has copied to the heap, and that `release` has
+     * not freed. */
+    size_t copies;
+    /* True if the state was too large to stay in the page cache when the last read began. */
+    bool exceeds_memory;
+    /* The total time that reads have waited for pages that were not in the page cache. */
+    uint64_t waited_us;
+    /* Counts the extra work that long keys have caused.  Each time a read verifies a key's
+     * checksum, it adds the key's segments (of KEY_SEGMENT_SIZE bytes) beyond the first.  A caller
+     * cannot compute that itself, because a search for an absent key also verifies the two
+     * neighbouring keys. */
+    uint64_t verified_segments;
+
+    /* While the caller sets `no_wait`, a get that needs a page from the disk may return
+     * ERR_OVERLOADED instead of waiting.  The store then reads the page in the background, and
+     * counts it in `pages_requested`.  Pages arrive in the order of the requests, and `drain`
+     * counts them in `pages_fetched`. */
+    bool no_wait;
+    uint64_t pages_requested, pages_fetched;
+};
+
+#endif

@@ -1,0 +1,25 @@
+/* directory_access.h - checks and corrects the owner and the permissions of a data directory. */
+#ifndef STORAGE_DATADIR_DIRECTORY_ACCESS_H
+#define STORAGE_DATADIR_DIRECTORY_ACCESS_H
+
+#include <holdfast/err.h>
+
+/* Returns true if Holdfast uses `name` for a file or a folder at the top of a data directory. */
+bool directory_uses_name(const char *name);
+
+/* Returns true if `path` is a volume that is shared through one of our groups, as in Kubernetes.
+ * The next container that uses it may have another user id, so the group needs access to our
+ * files. */
+bool directory_is_group_volume(const char *path);
+
+/* Removes the access of other users to the data directory, and logs a warning if they had any.
+ * Returns ERR_FOREIGN if this user may not write there, or if another user may have planted files
+ * there. */
+MUST_CHECK enum err directory_protect(const char *path, char *message);
+
+/* Returns ERR_FOREIGN if a component of `path` belongs to another user and lies in a directory that
+ * everyone may write to, such as /tmp.  That user may have created it to capture our data.  Call
+ * this before storing anything in `path`. */
+MUST_CHECK enum err directory_check_path(const char *path, char *message);
+
+#endif

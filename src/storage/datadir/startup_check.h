@@ -1,0 +1,15 @@
+/* startup_check.h - verifies the files of a locked data directory before LMDB opens them. */
+#ifndef STORAGE_DATADIR_STARTUP_CHECK_H
+#define STORAGE_DATADIR_STARTUP_CHECK_H
+
+#include <holdfast/data_directory.h>
+#include <holdfast/err.h>
+
+/* Verifies the log as far as `check` asks.  Returns ERR_CORRUPT, with advice in `message`, if the
+ * log is damaged. */
+MUST_CHECK enum err startup_check_log(const char *path, enum startup_check check, char *message);
+/* Verifies the state, unless `check` is CHECK_NONE.  Returns true if it is damaged, and then
+ * describes the damage in `damage`, which has STORAGE_MESSAGE_MAX bytes. */
+bool startup_check_state(const char *path, enum startup_check check, char *damage);
+
+#endif

@@ -1,0 +1,29 @@
+/* snapshot_outgoing.h - a snapshot of the live state, which can be read at any offset.  Call
+ * these functions only on the snapshot thread. */
+#ifndef STORAGE_SNAPSHOT_SNAPSHOT_OUTGOING_H
+#define STORAGE_SNAPSHOT_SNAPSHOT_OUTGOING_H
+
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+
+#include <stdint.h>
+
+struct snapshot_job;
+struct state_env;
+
+struct outgoing;
+
+/* These functions carry out the jobs SNAPSHOT_COPY, SNAPSHOT_READ and SNAPSHOT_SPOOL.  `path` is
+ * the data directory. */
+MUST_CHECK enum err outgoing_new(struct state_env *state, struct snapshot_job *job,
+                                 struct outgoing **out);
+MUST_CHECK enum err outgoing_read(struct outgoing *out, struct snapshot_job *job);
+MUST_CHECK enum err outgoing_spool(struct outgoing *out, const char *path);
+/* Sets *bytes to the snapshot's bytes from `offset` to the end of the block that contains it.  They
+ * are valid until the next call.  Do not call this after outgoing_spool has succeeded. */
+MUST_CHECK enum err outgoing_peek(struct outgoing *out, uint64_t offset, struct slice *bytes);
+/* Frees the snapshot, and releases its read transaction or its temporary file.  `out` may be
+ * NULL. */
+void outgoing_free(struct outgoing *out);
+
+#endif

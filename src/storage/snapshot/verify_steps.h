@@ -1,0 +1,21 @@
+/* verify_steps.h - the steps of the verifier (verify.c) that only src/storage calls. */
+#ifndef STORAGE_SNAPSHOT_VERIFY_STEPS_H
+#define STORAGE_SNAPSHOT_VERIFY_STEPS_H
+
+#include "../lmdb/lmdb_env.h"
+
+#include <holdfast/err.h>
+
+struct verifier;
+
+/* Formats the verifier's `fault`, and returns `err`. */
+#define FAULT(verifier, err, ...) storage_fail((verifier)->fault, err, __VA_ARGS__)
+
+/* Runs the verifier on all pages and rows of the LMDB data file `fd`, and compares the totals.  It
+ * does not let the state machine load the state. */
+MUST_CHECK enum err verify_pages(struct verifier *verifier, int fd);
+/* Checks that this program supports `format`, and the cluster version that the verifier has found
+ * in the rows.  If not, sets verifier->unsupported and returns ERR_CORRUPT. */
+MUST_CHECK enum err verify_format(struct verifier *verifier, const char *format);
+
+#endif
