@@ -65,8 +65,8 @@ enum { DISK_RESERVE_BYTES = 16 * 1024 * 1024 };
  * when a job has finished. */
 typedef void storage_wake_fn(void *arg);
 
-/* Each `message` parameter in storage's headers points to a buffer of this size.  A function that
- * fails writes an explanation for the operator there. */
+/* Each `message` parameter in the storage's headers points to a buffer of this size.  A function
+ * that fails writes an explanation for the operator there. */
 enum { STORAGE_MESSAGE_MAX = 512 };
 
 struct storage_options {

@@ -212,7 +212,8 @@ static enum err recover_or_create(struct data_directory *dir, struct identity *i
         random_bytes(identity->incarnation, INCARNATION_SIZE);
     if (err != OK)
         return err;
-    /* If this `identity` creates another directory later, that one must get a new incarnation. */
+    /* If this `identity` is used to create another directory later, that directory must get a new
+     * random id. */
     identity->incarnation_chosen = false;
     dir->created = true;
     return create_environments(path, &(struct creation){ .identity = identity }, message);

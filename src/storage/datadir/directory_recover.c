@@ -339,8 +339,8 @@ static void choose_identity(struct plan *plan)
         lineage.origin = plan->state_origin;
     identity->lineage = lineage_next(lineage, plan->found->last_ms, clock_wall_ms());
     memcpy(identity->incarnation, old->incarnation, INCARNATION_SIZE);
-    /* The incarnation is stored in the log's `meta` and in the state.  Both are damaged, so choose
-     * a new one. */
+    /* The incarnation, the directory's random id, is stored in the log's `meta` and in the state.
+     * Both are damaged, so choose a new one. */
     if (plan->has_damaged_meta && has_fault(plan->found->state_fault))
         random_bytes(identity->incarnation, INCARNATION_SIZE);
     snprintf(identity->name, sizeof identity->name, "%s", plan->request->name);

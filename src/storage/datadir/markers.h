@@ -5,9 +5,8 @@
 
 #include <holdfast/err.h>
 
-/* Returns true if `name` is RESTORING_FILE or JOINING_FILE.  directory_uses_name excludes these
- * two, because a name that it knows makes a directory without the file LOCK count as another
- * program's. */
+/* Returns true if `name` is RESTORING_FILE or JOINING_FILE.  Unlike Holdfast's other files, these
+ * two may exist in a directory that has no file LOCK yet. */
 bool marker_is_name(const char *name);
 /* Creates the empty file `name` in `path` durably, unless it exists. */
 MUST_CHECK enum err marker_create(const char *path, const char *name, char *message);

@@ -191,7 +191,7 @@ static enum err must_exist(const char *path, char *message)
 static int allocate_lock_file(const char *path)
 {
     int code = env_files_allocate_lock(path, "lock.mdb");
-    /* Ignore other errors, which LMDB reports when it opens the file. */
+    /* Only a full disk is an error here.  LMDB reports any other problem when it opens the file. */
     return lmdb_is_disk_full(code) ? code : 0;
 }
 

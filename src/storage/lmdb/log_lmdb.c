@@ -54,12 +54,14 @@ struct bounds {
     /* The indexes of the stored entries.  An empty log has first == compacted + 1 and last ==
      * compacted. */
     raft_index first, last;
-    uint32_t next_row; /* The sequence number that the next appended row gets. */
+    /* The log numbers its LMDB values consecutively, to notice lost ones.  This is the next
+     * number. */
+    uint32_t next_row;
 };
 
 /* A request to defragment the log's file. */
 struct rewrite {
-    /* This link stands for the request in the writer thread's queue of jobs. */
+    /* The request waits in the writer thread's queue through this field, like a job. */
     struct job_link link;
     bool pending;
     enum err err;
@@ -77,8 +79,8 @@ struct log_lmdb {
     MDB_env *env;
     MDB_dbi log, meta; /* These handles are valid in both `env` and `reading`. */
     struct rewrite rewrite;
-    /* Queuing this link makes the writer thread close `retired`, the file that a defragmentation
-     * has replaced. */
+    /* `retire` is a job for the writer thread: close `retired`, the environment that a
+     * defragmentation has replaced. */
     struct job_link retire;
     MDB_env *retired;
     struct writer *writer;
@@ -280,8 +282,8 @@ static bool set_aside(struct log_lmdb *log, struct log_job *job)
     char message[STORAGE_MESSAGE_MAX];
     enum err err = set_aside_entries(log->directory, log->env, log->log, &job->set_aside, message);
     if (err == OK)
-        /* The job itself may still have to wait for space.  Its retry must not make the copy
-         * again. */
+        /* The copy is done.  Clear the request, so that it is not repeated if the job must wait for
+         * space. */
         job->set_aside.what = SET_ASIDE_NOTHING;
     else if (err != ERR_NO_SPACE)
         panic(err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_IO, "%s", message);
@@ -321,8 +323,9 @@ static uint64_t build_group(void *arg, struct lmdb_txn *txn, enum attempt attemp
              group->bytes < memory_budget(TRANSACTION_BYTES_MAX));
     group->used = lmdb_txn_used_bytes(txn, (MDB_dbi[]){ log->log, log->meta }, 2);
     crash_point("log: before commit");
-    /* Returning 0 lets the transaction use the file's last reserve.  Jobs without entries may do
-     * that, so that a node with a full log can still vote and compact. */
+    /* The file keeps some spare pages for emergencies, and returning 0 lets this transaction use
+     * them.  Jobs without entries may do that, so that a node with a full log can still vote and
+     * compact. */
     return group->entries > 0 ? group->used : 0;
 }
 

@@ -14,7 +14,7 @@
 
 enum { FIELD_SIZE = 4, HEADER_SIZE = 2 * FIELD_SIZE, INDEX_SIZE = 8 };
 
-/* A copy of a row that was stored in several parts. */
+/* A copy of a row of the log that was stored as several LMDB values, its parts. */
 struct joined_row {
     struct joined_row *older;
     raft_index last;
@@ -82,14 +82,15 @@ enum err log_joiner_add(struct log_joiner *joiner, struct slice key, struct slic
     if (last == 0)
         return ERR_CORRUPT;
     uint64_t part = big_endian_get((const char *)key.data + INDEX_SIZE, LOG_KEY_SIZE - INDEX_SIZE);
-    /* This counts the row's remaining parts, including the current one. */
+    /* A row may be cut into several LMDB values.  `parts` counts this value and those that follow
+     * it. */
     uint32_t parts = LOG_PART_LAST - (uint32_t)part + 1;
     if (expected == 0 && parts == 1)
         return decode(last, 1, value, out) ? OK : ERR_CORRUPT;
 
     struct joined_row *row = joiner->rows;
-    /* This is a row's first part.  No later part is larger, so `parts` times its size is enough for
-     * the whole row. */
+    /* This LMDB value is the first of several that form one row.  No later one is larger, so
+     * `parts` times its size is enough for the whole row. */
     if (expected == 0) {
         if ((parts - 1) * value.size > HEADER_SIZE + FIELD_SIZE + RECORD_SIZE_MAX)
             return ERR_CORRUPT;
@@ -158,7 +159,8 @@ int log_rows_bounds(MDB_cursor *cursor, raft_index *first, raft_index *last, uin
 
 /* ---- Writing rows */
 
-/* Writes the bytes of one row in order, and starts a new part whenever the current one is full. */
+/* Writes the bytes of one row of the log in order.  The row may be cut into several LMDB values,
+ * its parts, so this starts a new part whenever the current one is full. */
 struct row_writer {
     struct lmdb_txn *txn;
     MDB_dbi dbi;

@@ -35,7 +35,8 @@ enum {
 };
 
 struct log_row {
-    /* The sequence number of the row's first part, and how many parts the row is stored in. */
+    /* A row is stored as one LMDB value, or cut into several, which are its `parts`.  All parts in
+     * the log are numbered consecutively, and `number` is that of this row's first part. */
     uint32_t number, parts;
     /* The indexes of the entries that are left in `records`.  If none is left, first > last. */
     raft_index first, last;
@@ -48,8 +49,8 @@ struct slice log_key(raft_index index, unsigned part, unsigned char out[LOG_KEY_
 /* Returns the entry index in an LMDB key of the log, or 0 if the key has the wrong size. */
 raft_index log_key_index(struct slice key);
 
-/* Joins the parts in which a row of the log may be stored.  It owns a copy of each row that had
- * several parts, until log_joiner_clear.  Zero this struct before its first use. */
+/* A row of the log may be cut into several LMDB values, called parts.  This struct joins them, and
+ * owns the joined copies until log_joiner_clear.  Zero it before its first use. */
 struct log_joiner {
     struct joined_row *rows; /* The list of the copied rows, newest first. */
     uint32_t missing;        /* How many parts of the newest row have not been added yet. */
@@ -70,20 +71,21 @@ void log_joiner_clear(struct log_joiner *joiner);
 /* Removes the first record from `row`, which must not be empty, and returns that record. */
 struct slice log_row_take(struct log_row *row);
 
-/* Appends the job's entries to the log.  *number is the sequence number for the first new row, and
- * is advanced.  With `single_pages`, each row is cut into parts of one page. */
+/* Appends the job's entries to the log.  The log numbers its LMDB values consecutively, to notice
+ * lost ones: *number is the next such number, and is advanced.  With `single_pages`, rows are cut
+ * into LMDB values of at most one page. */
 void log_rows_append(struct lmdb_txn *txn, MDB_dbi dbi, uint32_t *number, const struct log_job *job,
                      bool single_pages);
 /* Deletes the entries from the beginning of the log up to the index `last`.  It reads a row's
  * contents only if some of the row's entries remain. */
 void log_rows_drop(struct lmdb_txn *txn, MDB_dbi dbi, raft_index last);
 /* Deletes the entries from `first` to `last`, which must be the log's last entry.  Returns the
- * sequence number for the next row that is appended. */
+ * `number` that the next log_rows_append needs. */
 uint32_t log_rows_truncate(struct lmdb_txn *txn, MDB_dbi dbi, raft_index first, raft_index last);
 
-/* Finds the indexes of the log's first and last entry, and the sequence number for the next row.
- * Returns 0 or LMDB's error code: MDB_NOTFOUND if the log is empty, and MDB_CORRUPTED if a row is
- * missing. */
+/* Finds the indexes of the log's first and last entry, and the `number` that the next
+ * log_rows_append needs.  Returns 0 or LMDB's error code: MDB_NOTFOUND if the log is empty, and
+ * MDB_CORRUPTED if a row is missing. */
 int log_rows_bounds(MDB_cursor *cursor, raft_index *first, raft_index *last, uint32_t *next_number);
 
 #endif

@@ -44,8 +44,9 @@ _Static_assert(STATE_KEY_MAX <= UINT16_MAX && STATE_TABLES <= UINT8_MAX, "a leaf
 
 /* ---- Encoding and decoding rows */
 
-/* Computes the id under which the keys that continue `segment` are stored.  `parent` is the id of
- * the previous segment or, for a key's first segment, the number of the table. */
+/* A long key is stored as one LMDB row for each segment of KEY_SEGMENT_SIZE bytes.  This function
+ * hashes `segment` into the id with which the LMDB key of the next segment begins.  `parent` is the
+ * id that `segment` itself begins with or, for a key's first segment, the number of the table. */
 static void derive_id(struct slice parent, const void *segment, unsigned char id[ID_SIZE])
 {
     SHA256_CTX context;
@@ -55,9 +56,9 @@ static void derive_id(struct slice parent, const void *segment, unsigned char id
     SHA256_Final(id, &context);
 }
 
-/* Builds the LMDB key for segment number `depth` of `key`.  It consists of `id`, which identifies
- * the earlier segments and is omitted at depth 0, then the segment, and then LINK_MARKER if `key`
- * has more segments. */
+/* Builds the LMDB key for segment number `depth` of `key`.  The LMDB key begins with `id`, a hash
+ * of the earlier segments, unless `depth` is 0.  Then comes the segment, and then LINK_MARKER if
+ * `key` has more segments. */
 static struct slice row_key(const void *id, struct slice key, size_t depth,
                             unsigned char out[ROW_KEY_MAX])
 {
@@ -198,9 +199,8 @@ static void write_parts(struct lmdb_txn *txn, const MDB_dbi *dbis,
                 sizeof header + change->key.size + change->value.size + sum_size, id);
 }
 
-/* `value` is the stored value of a row that is about to be replaced or deleted.  If it is the id of
- * a large value, this function deletes that value's parts, copies the id to `id`, and returns
- * true. */
+/* A large value is stored in the database `parts`, and its row holds only an id.  If `value` is
+ * such an id, this function deletes the large value, copies the id to `id`, and returns true. */
 static bool delete_parts(struct lmdb_txn *txn, const MDB_dbi *dbis, struct slice value,
                          unsigned char id[PARTS_ID_SIZE])
 {
@@ -229,8 +229,8 @@ static void put_row(struct lmdb_txn *txn, const MDB_dbi *dbis, MDB_dbi dbi, stru
     unsigned char *out = lmdb_txn_insert(txn, dbi, row, size, is_last, &old);
     if (txn->code != 0)
         return;
-    /* If the key exists, build the value in a buffer: the old value is still needed, to delete its
-     * parts. */
+    /* A NULL `out` means that the key exists.  Build the new value in a buffer, because the old
+     * value is still needed: it may be the id of a large value that must be deleted. */
     if (out == NULL)
         out = replacement;
     if (is_whole && header > 0) {
@@ -287,8 +287,8 @@ static void put_long(struct lmdb_txn *txn, const MDB_dbi *dbis, const struct sta
     size_t depth = path.leaf;
     while (depth > 0 && !has_children(txn, dbis, path.ids[depth]))
         depth--;
-    /* Create the rows that link each segment to the next, from the first one that does not exist
-     * yet. */
+    /* A long key has one row for each of its segments.  Keys with a common prefix share those rows,
+     * so create only the ones that do not exist yet. */
     for (; depth < path.leaf; depth++)
         lmdb_txn_put(txn, database_at(dbis, table, depth), path_row(&path, depth),
                      slice_of(path.ids[depth + 1], ID_SIZE));
@@ -389,14 +389,16 @@ static void move_to(struct table_cursor *cursor, struct position *at, struct sli
         move(cursor, at, MDB_PREV);
 }
 
-/* Returns true if a move has left the rows that continue the current segment of a long key. */
+/* Long keys are stored as a tree with one level for each segment.  This returns true if the move
+ * that gave `at` has gone past the children of the cursor's current parent. */
 static bool has_left_level(const struct table_cursor *cursor, const struct position *at)
 {
     return at->code == MDB_NOTFOUND || (at->code == 0 && !is_child(at->key, parent_id(cursor)));
 }
 
-/* `at` is on a link, the row that leads to all long keys that continue one segment.  This function
- * goes down one level, to those keys.  The caller must then move to one of them. */
+/* Long keys are stored as a tree with one level for each segment.  `at` is on an inner row of that
+ * tree, and this function makes that row the cursor's parent.  The caller must then move to one of
+ * its children. */
 static int enter_link(struct table_cursor *cursor, const struct position *at)
 {
     if (cursor->depth == KEY_SEGMENTS_MAX - 1 || at->value.mv_size != ID_SIZE ||
@@ -411,8 +413,8 @@ static int enter_link(struct table_cursor *cursor, const struct position *at)
                            &cursor->long_keys);
 }
 
-/* Moves from the link row at `at` to the first row that continues its segment, or with `backward`
- * to the last. */
+/* `at` is on an inner row of the tree in which long keys are stored.  This function moves down to
+ * that row's first child, or with `backward` to its last child. */
 static void descend(struct table_cursor *cursor, struct position *at, bool backward)
 {
     unsigned char bound[ROW_KEY_MAX];
@@ -426,15 +428,15 @@ static void descend(struct table_cursor *cursor, struct position *at, bool backw
         at->code = MDB_CORRUPTED;
 }
 
-/* The cursor has moved past the rows that continue one segment.  This function goes up one level,
- * to the row after that segment's link row, or with `backward` to the row before it. */
+/* The cursor has gone past the children of a row in the tree of long keys.  This function goes up
+ * one level, to the row after that parent, or with `backward` to the row before it. */
 static void ascend(struct table_cursor *cursor, struct position *at, bool backward)
 {
     cursor->depth--;
     at->key = cursor->links[cursor->depth].key;
     at->code = 0;
-    /* All deeper levels share one LMDB cursor, which must return to the link row.  Level 0 has its
-     * own cursor, which has stayed there. */
+    /* All levels below the top share one LMDB cursor, so move that cursor back to the parent row.
+     * The top level has its own cursor, which has stayed on the parent. */
     if (cursor->depth > 0)
         move(cursor, at, MDB_SET);
     if (at->code == 0)
@@ -443,8 +445,9 @@ static void ascend(struct table_cursor *cursor, struct position *at, bool backwa
         at->code = MDB_CORRUPTED;
 }
 
-/* Returns true if the key in `row` consists of the segments that the cursor has followed.  A
- * damaged id could lead to the large value of another key, which would match its own checksum. */
+/* Returns true if the key in `row` is the long key at which the cursor has arrived, segment by
+ * segment.  `row` was found through an id.  A damaged id could lead to the row of another key, and
+ * that row would still match its own checksum. */
 static bool is_at(const struct table_cursor *cursor, const struct table_row *row)
 {
     for (size_t depth = 0; depth <= cursor->depth; depth++) {
@@ -477,8 +480,9 @@ static int open_leaf(struct table_cursor *cursor)
     return 0;
 }
 
-/* Continues from `at` to the nearest row that holds a value.  On the way, it leaves each level of a
- * long key that has no more rows, and follows link rows down to the next level. */
+/* Long keys are stored as a tree with one level for each segment, in which only the leaves hold
+ * values.  This function continues from `at` to the nearest row with a value: up while a level has
+ * no more rows, and then down through the inner rows. */
 static int settle(struct table_cursor *cursor, struct position *at, bool backward)
 {
     while (cursor->depth > 0 && has_left_level(cursor, at))
@@ -499,8 +503,8 @@ int table_cursor_seek(struct table_cursor *cursor, struct slice key, bool backwa
     cursor->depth = 0;
     if (key.size == 0)
         move(cursor, &at, backward ? MDB_LAST : MDB_FIRST);
-    /* Go down one level for each segment of `key`, as long as a link row for that segment
-     * exists. */
+    /* A long key has one row for each of its segments.  Follow those rows for as many segments of
+     * `key` as have one. */
     while (key.size > 0 && at.code == 0) {
         struct slice row = row_key(parent_id(cursor), key, cursor->depth, buf);
         move_to(cursor, &at, row, backward);
@@ -568,9 +572,9 @@ static bool check_leaf(struct long_keys_check *check, struct slice key, struct s
     return true;
 }
 
-/* Decodes a large row that was just joined from its parts.  It subtracts from `balance` the
- * checksum of the row that should refer to it.  That row adds the same amount, so the two cancel
- * out if they match. */
+/* Decodes a large value that was just read from the database `parts`.  Exactly one row must point
+ * to that value.  So subtract from `balance` the checksum that this row must have.  When the scan
+ * visits the row, it adds the same amount. */
 static bool check_record(struct long_keys_check *check, struct table_row *out)
 {
     struct path path;

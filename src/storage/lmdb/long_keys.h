@@ -28,7 +28,8 @@ enum {
     LEAF_HEADER_SIZE = 3,
 };
 
-/* Returns the number of segments into which `key` is cut.  Each segment takes one LMDB row. */
+/* A long key is cut into segments of KEY_SEGMENT_SIZE bytes, each of which takes one LMDB row.
+ * This returns the number of segments, which is 1 for a short key. */
 static inline size_t key_segments(struct slice key)
 {
     return (key.size + KEY_SEGMENT_SIZE - 1) / KEY_SEGMENT_SIZE;
@@ -62,10 +63,10 @@ struct table_cursor {
      * first long key. */
     MDB_cursor *table, *long_keys;
     const MDB_dbi *dbis;
-    /* How many segments of the current key come before its last one.  It is 0 for a short key. */
+    /* A long key takes one LMDB row for each segment.  This is the number of those rows before the
+     * current key's last one, so it is 0 for a short key. */
     size_t depth;
-    /* For each segment of the current key except the last, the LMDB row that links it to the
-     * next. */
+    /* The LMDB row of each segment of the current key, except the last. */
     struct {
         MDB_val key;
         const void *id; /* The id with which the LMDB keys of the next segment begin. */

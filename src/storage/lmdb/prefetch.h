@@ -26,7 +26,7 @@ struct prefetcher {
  * such page, so that the get can go ahead. */
 bool prefetch_row(struct prefetcher *prefetcher, struct state_env *env, MDB_txn *txn,
                   enum state_table table, struct slice key);
-/* Adds the pages that have been loaded since the last call to the store's `pages_fetched`. */
+/* Increases the store's `pages_fetched` by the number of pages loaded since the last call. */
 void prefetch_drain(struct prefetcher *prefetcher);
 void prefetch_close(struct prefetcher *prefetcher);
 

@@ -262,7 +262,8 @@ static bool visit_entries(void *arg, MDB_val key, MDB_val value)
     raft_index last = log_key_index(slice_of_val(key));
     struct readonly_entry entry = { last, slice_of_val(value), ERR_CORRUPT, { 0 } };
     struct log_row row;
-    /* Skip the remaining parts of a malformed row, which has been reported already. */
+    /* A row of the log may span several LMDB values.  Skip the rest of a malformed row, which has
+     * been reported already. */
     if (last != 0 && last < visit->first)
         return true;
     if (visit->joiner.missing == 0)

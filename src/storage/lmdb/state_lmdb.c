@@ -46,7 +46,7 @@
 enum { LARGE_FLUSH_BYTES = 1024 * 1024 };
 
 struct install {
-    /* This link stands for the installation in the writer thread's queue of jobs. */
+    /* The installation waits in the writer thread's queue through this field, like a job. */
     struct job_link link;
     state_installed_fn *done;
     void *arg;
@@ -74,7 +74,7 @@ struct state_lmdb {
     /* The disk space that will be free once the state that a snapshot replaced is closed.  It is 0
      * unless such a state is being closed. */
     uint64_t disk_after_retiring;
-    /* Queuing this link makes the writer thread release `retired`, the environment that a snapshot
+    /* `retire` is a job for the writer thread: release `retired`, the environment that a snapshot
      * has replaced. */
     struct job_link retire;
     struct state_env *retired;
@@ -158,8 +158,8 @@ static uint64_t build_flush(void *arg, struct lmdb_txn *txn, enum attempt attemp
     uint64_t freed = lmdb_private_count_freed(txn->txn) * lmdb_page_bytes(env->env);
     paced_flush_enable(flush->used + freed >= flush->used_before + LARGE_FLUSH_BYTES);
     crash_point("state: before commit");
-    /* Returning 0 lets the transaction use the file's last reserve, which is safe if it does not
-     * add to the pages in use. */
+    /* The file keeps some spare pages for emergencies, and returning 0 lets this transaction use
+     * them.  That is safe if the transaction does not add to the pages in use. */
     return flush->used > flush->used_before ? flush->used : 0;
 }
 

@@ -42,8 +42,8 @@ int env_files_close_on_exec(MDB_env *env)
     if (all == NULL)
         return 0; /* Without /proc, a child process inherits one descriptor, which is harmless. */
     while (code == 0 && (entry = readdir(all)) != NULL) {
-        /* Other threads may open and close descriptors meanwhile.  So each one is examined through
-         * its name in /proc, and not with fstat. */
+        /* Stat the name in /proc instead of calling fstat on the descriptor, which another thread
+         * may be opening or closing right now. */
         bool is_data_file = fstatat(dirfd(all), entry->d_name, &other, 0) == 0 &&
                             other.st_ino == data_file.st_ino && other.st_dev == data_file.st_dev;
         if (is_data_file && fcntl(atoi(entry->d_name), F_SETFD, FD_CLOEXEC) != 0)

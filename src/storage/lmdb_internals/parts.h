@@ -56,7 +56,7 @@ struct blob *parts_read(MDB_txn *txn, MDB_dbi dbi, const void *id, struct parts_
  * be used again. */
 void parts_reader_reset(struct parts_reader *reader);
 
-/* Joins the rows of the database `parts` into records, and checks them, so they may come from a
+/* Joins the rows of the database `parts` into records.  It checks the rows, which may come from a
  * damaged file.  Zero this struct before its first use. */
 struct parts_joiner {
     /* The record that is being joined.  When the caller is done with the joiner, it must release

@@ -73,8 +73,8 @@ struct memory_disk {
     raft_id vote;
     struct meta_put *meta;
     uint32_t n_meta;
-    /* For tests, this records the log's last entry before the latest installation of a snapshot,
-     * and which data the node asked to set aside. */
+    /* Tests check these after a snapshot's installation: the log's last entry before it, and which
+     * of the replaced data the node asked to keep. */
     struct {
         struct raft_position last;
         struct set_aside aside;

@@ -46,8 +46,8 @@ struct snapshot_lmdb {
     struct state_store *state;
     struct writer *writer;
     atomic_bool closing; /* Setting this flag cancels the running job and all queued jobs. */
-    /* The number of queued jobs, plus 1 once the store is closing.  A running scrub stops when this
-     * is not 0. */
+    /* The number of queued jobs, plus 1 once the store is closing.  The slow check of the state
+     * (the scrub) stops when this is not 0. */
     atomic_uint waiting;
 
     /* The number that the newest outgoing snapshot got.  Only the snapshot thread uses this field

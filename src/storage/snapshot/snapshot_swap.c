@@ -35,8 +35,8 @@ const char *set_aside_folder(unsigned slot)
     return names[slot];
 }
 
-/* Returns the first unused folder name for a state that is set aside, or the last name if all are
- * in use. */
+/* A state that a snapshot replaces may be kept in a folder, for the operator.  This returns the
+ * first unused name for such a folder, or the last name if all are in use. */
 static const char *free_folder(const char *path)
 {
     unsigned slot = 0;
@@ -69,10 +69,10 @@ static void log_set_aside(const char *path)
                       set_aside_folder(slot), path);
 }
 
-/* If log entries have been set aside in `set-aside.new`, moves the replaced state there too, and
- * gives the folder its final name.  Returns true if it has done that.  If no state was replaced,
- * the process crashed before the installation began.  The node's log then still has those entries,
- * so the folder is removed. */
+/* The folder `set-aside.new` exists if the node must keep the data that a snapshot replaces, and
+ * already has the log entries.  This function moves the replaced state there too, gives the folder
+ * its final name, and returns true.  If no state was replaced, the process crashed before the
+ * installation began.  The node's log then still has the entries, so the folder is removed. */
 static bool finish_setting_aside(int *code, const char *path)
 {
     static const char state[] = SETTING_ASIDE_DIRECTORY "/" STATE_DIRECTORY;
@@ -129,7 +129,8 @@ static bool parse_install(const char *text, raft_index *index)
     return text[size] != '\0' && text_read_number(slice_of(text, size), index);
 }
 
-/* Reads the applied index and the incarnation from the state in the folder `<path>/<name>`. */
+/* Reads the applied index from the state in the folder `<path>/<name>`, and also its incarnation:
+ * the random id of the data directory that created it. */
 static enum err read_state(const char *path, const char *name, raft_index *applied,
                            char incarnation[META_TEXT_MAX], char *message)
 {
