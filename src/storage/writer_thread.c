@@ -37,10 +37,11 @@ static void write_some(struct writer *writer, struct job_list *jobs)
     struct job_list done = STAILQ_HEAD_INITIALIZER(done);
     writer->work(writer->arg, jobs, &done);
     bool lacks_space = STAILQ_EMPTY(&done);
-    if (lacks_space && job_queue_wait(&writer->submitted, QUEUE_CLOSED, RETRY_US, jobs) != 0)
+    if (lacks_space && job_queue_wait(&writer->submitted, QUEUE_CLOSED, RETRY_US, jobs) != 0) {
         /* The writer is closing, so give up on the jobs that lack space.  writer_close returns
          * them, and nothing reports them as durable. */
         STAILQ_CONCAT(&done, jobs);
+    }
     job_queue_add_all(&writer->completed, &done);
     wake_loop(writer);
 }

@@ -101,10 +101,11 @@ typedef bool visit_fn(int fd, const struct stat *file, const struct stat *top);
 static bool walk(int at, const char *name, unsigned depth, visit_fn *visit, const struct stat *top)
 {
     int folder = openat(at, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (folder < 0)
+    if (folder < 0) {
         /* `name` is a plain file, or cannot be opened.  The code that later uses it reports such an
          * error. */
         return true;
+    }
     DIR *dir = fdopendir(folder);
     require_memory(dir != NULL);
     bool ok = true;

@@ -157,9 +157,10 @@ static bool is_wrong_path(int code)
 enum err storage_fail_code(char *message, int code, const char *what, const char *path)
 {
     enum err err = lmdb_err(code);
-    if (err == ERR_NOT_FOUND)
+    if (err == ERR_NOT_FOUND) {
         /* Callers get here only if the item must exist, so its absence is damage. */
         err = ERR_CORRUPT;
+    }
     if (err == ERR_NO_SPACE) {
         enum shortage shortage = lmdb_shortage(path);
         return storage_fail(message, err, "cannot %s %.300s: %s; %s and start again", what, path,

@@ -281,9 +281,8 @@ static bool set_aside(struct log_lmdb *log, struct log_job *job)
 {
     char message[STORAGE_MESSAGE_MAX];
     enum err err = set_aside_entries(log->directory, log->env, log->log, &job->set_aside, message);
+    /* Once the copy is made, it must not be made again if the job itself has to wait for space. */
     if (err == OK)
-        /* The copy is done.  Clear the request, so that it is not repeated if the job must wait for
-         * space. */
         job->set_aside.what = SET_ASIDE_NOTHING;
     else if (err != ERR_NO_SPACE)
         panic(err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_IO, "%s", message);

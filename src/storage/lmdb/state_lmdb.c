@@ -218,12 +218,12 @@ static void write_jobs(void *arg, struct job_list *jobs, struct job_list *done)
 {
     struct state_lmdb *state = arg;
     struct job_link *link = job_list_pop(jobs);
-    if (link == &state->install.link)
+    if (link == &state->install.link) {
         swap_state(state);
-    else if (link == &state->retire)
+    } else if (link == &state->retire) {
         /* Closing the removed file frees its disk blocks, which is too slow for the event loop. */
         state_env_unref(state->retired);
-    else if (!write_job(state, (struct state_job *)link)) {
+    } else if (!write_job(state, (struct state_job *)link)) {
         STAILQ_INSERT_HEAD(jobs, link, next);
         skip_to_install(state, jobs);
         return;

@@ -71,9 +71,10 @@ static int kernel_fdatasync(int fd)
 static void find_system_fdatasync(void)
 {
     *(void **)&system_fdatasync = dlsym(RTLD_NEXT, "fdatasync");
-    if (system_fdatasync == NULL)
+    if (system_fdatasync == NULL) {
         /* dlsym finds nothing in a statically linked program. */
         system_fdatasync = kernel_fdatasync;
+    }
 }
 
 /* This override of libc's fdatasync is weak, so that the crash tests can link their own. */

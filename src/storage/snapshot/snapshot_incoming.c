@@ -80,10 +80,11 @@ static enum err discard(struct incoming *in, enum err err, const char *why)
 static enum err replay_piece(void *arg, struct slice piece, const struct stream_row *first)
 {
     struct incoming *in = arg;
-    if (first == NULL && in->size > 0 && !in->progress.verified)
+    if (first == NULL && in->size > 0 && !in->progress.verified) {
         /* This is the trailer that our own encoder adds after the stored rows.  Skip it, because
          * the sender may have more rows. */
         return OK;
+    }
     in->size += piece.size;
     return row_decoder_feed(&in->reader.decoder, piece);
 }

@@ -105,10 +105,11 @@ enum err outgoing_new(struct state_env *state, struct snapshot_job *job, struct 
     enum err err = state_stream_write(out->view, space, &verifier, &out->scan);
     if (err == OK)
         err = verifier_compare(&verifier);
-    if (err == OK && verifier_load(&verifier, out->view) != OK)
+    if (err == OK && verifier_load(&verifier, out->view) != OK) {
         /* ERR_CORRUPT would restart the node for a repair.  But the checksums match, so that start
          * would find no damage to repair. */
         err = ERR_IO;
+    }
     job->info = verifier.info;
     if (err != OK && !is_cancelled())
         log_error("the state is damaged", "why=\"it %s\"", verifier.fault);

@@ -40,9 +40,10 @@ enum err state_stream_scan(struct state_store *store, const struct stream_row *f
                 break;
             struct slice previous = row.key;
             err = store->ops->step(cursor, false, &row.key, &row.value);
-            if (err == OK && slice_compare(previous, row.key) >= 0)
+            if (err == OK && slice_compare(previous, row.key) >= 0) {
                 /* The keys do not ascend, so a damaged page has misled the cursor. */
                 err = ERR_CORRUPT;
+            }
         }
         store->ops->cursor_close(cursor);
         err = err == ERR_NOT_FOUND ? OK : err;
