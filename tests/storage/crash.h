@@ -7,6 +7,7 @@
 #ifndef HOLDFAST_TESTS_STORAGE_CRASH_H
 #define HOLDFAST_TESTS_STORAGE_CRASH_H
 
+#include <holdfast/node_identity.h>
 #include <holdfast/storage.h>
 #include <holdfast/wire.h>
 
