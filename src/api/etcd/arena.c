@@ -1,5 +1,5 @@
-/* arena.c - a bump allocator for decoded messages: a list of blocks that is freed as a whole
- * when the call ends. */
+/* arena.c - a bump allocator for decoded messages.  An arena is a list of blocks.  Each allocation
+ * is cut from the end of the newest block, and all blocks are freed together. */
 #include "arena.h"
 
 #include <stdlib.h>
@@ -39,7 +39,8 @@ void *arena_grow(struct arena *arena, void *array, size_t n, size_t element_size
 {
     if (n == 0)
         return arena_take(arena, element_size);
-    if ((n & (n - 1)) != 0) /* its capacity is the next power of two */
+    /* The capacity is `n` rounded up to a power of two, so only then can the array be full. */
+    if ((n & (n - 1)) != 0)
         return array;
     return memcpy(arena_take(arena, 2 * n * element_size), array, n * element_size);
 }

@@ -1,20 +1,25 @@
-/* arena.h - memory for the many small parts of a message, freed together. */
+/* arena.h - an arena allocator.  A protobuf message consists of many small objects, which are
+ * allocated one by one from an arena and are all freed at once. */
 #ifndef API_ETCD_ARENA_H
 #define API_ETCD_ARENA_H
 
 #include <holdfast/blob.h>
 
-struct arena { /* zeros: an empty one */
+/* A zeroed struct is an empty arena. */
+struct arena {
     struct arena_block *newest;
-    size_t left; /* in the newest block */
-    size_t size; /* of all blocks */
+    size_t left; /* The number of unused bytes in the newest block. */
+    size_t size; /* The total size of all blocks, in bytes. */
 };
 
-void *arena_take(struct arena *arena, size_t size); /* not zeroed; never NULL */
-/* The copy is followed by a NUL. */
+/* Allocates `size` uninitialised bytes.  Never returns NULL. */
+void *arena_take(struct arena *arena, size_t size);
+/* Copies `bytes` into the arena, and appends a NUL byte to the copy. */
 void *arena_copy(struct arena *arena, struct slice bytes);
-/* Adds an element to an array of n.  The array must have been allocated by this function. */
+/* Makes room for one more element in an array that has `n` elements, and returns the array, which
+ * may have moved.  Unless `n` is 0, `array` must be an earlier result of this function. */
 void *arena_grow(struct arena *arena, void *array, size_t n, size_t element_size);
+/* Frees everything that was allocated from the arena.  The arena can then be used again. */
 void arena_clear(struct arena *arena);
 
 #endif

@@ -1,5 +1,12 @@
-/* encoder.c - protobuf by hand for KeyValue and Event, which are most of all bytes sent.  All
- * other fields, and all JSON, are written by their descriptors. */
+/* encoder.c - writes responses piece by piece, as protobuf or as JSON.
+ *
+ * KeyValue and Event messages make up most of the bytes that a node sends, so for speed this file
+ * encodes their protobuf by hand.  protobuf-c encodes all other messages, and message_json.c writes
+ * the JSON.
+ *
+ * In protobuf, a field is a tag (its number and wire type) followed by a varint, which is either
+ * the value or the length of the bytes that follow.  Fields that are zero or empty are left out.
+ * All field numbers here are below 16, so a tag is one byte. */
 #include "encoder.h"
 
 #include "message.h"
@@ -8,13 +15,13 @@
 
 #include <src/api/etcd/etcd.pb-c.h>
 
-enum { VARINT = 0, DELIMITED = 2 }; /* wire types */
+enum { VARINT = 0, DELIMITED = 2 }; /* These are protobuf's wire types. */
 
-/* Field numbers, as in etcd.proto. */
+/* The field numbers of the messages KeyValue and Event, which must match etcd.proto. */
 enum { FIELD_KEY = 1, FIELD_CREATE, FIELD_MOD, FIELD_VERSION, FIELD_VALUE, FIELD_LEASE };
 enum { EVENT_TYPE = 1, EVENT_KV, EVENT_PREV_KV };
 
-/* ---- sizes */
+/* ---- Sizes in protobuf */
 
 static size_t varint_size(uint64_t number)
 {
@@ -62,7 +69,7 @@ size_t encoded_size(encode_fn *encode, const void *arg)
     return counter.size;
 }
 
-/* ---- protobuf; each returns the end of what it wrote */
+/* ---- Writing protobuf.  `at` is the output position, and the functions return the new one. */
 
 static unsigned char *put_tagged(unsigned char *at, unsigned field, unsigned type, uint64_t number)
 {
@@ -105,7 +112,7 @@ static void put_event(unsigned char *at, unsigned field, const struct kv_change 
         put_key_value(at, EVENT_PREV_KV, &change->previous, true);
 }
 
-/* ---- both formats */
+/* ---- Writing either protobuf or JSON */
 
 static bool is_list(const ProtobufCFieldDescriptor *field)
 {

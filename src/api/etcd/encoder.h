@@ -1,7 +1,17 @@
-/* encoder.h - writes a message in pieces, as protobuf or as the gateway's JSON.
+/* encoder.h - writes a response message in pieces, as protobuf or as the JSON of etcd's HTTP
+ * gateway.
  *
- * Keys and events go from the node's pages straight into the output, without a protobuf-c message
- * for each.  Both formats allow any order of fields, so the small ones come first. */
+ * A large response never exists in memory as a whole.  Each page of keys or events that the node
+ * has read is encoded straight into the output.  For example, a RangeResponse is written like this,
+ * possibly with a pause between two keys:
+ *
+ *     encode_open         the header, `count` and `more`
+ *     encode_open_list    begins the repeated field `kvs`
+ *     encode_key_value    once for each key
+ *     encode_close_list
+ *     encode_close
+ *
+ * Both formats allow fields in any order, so all small fields can precede the list. */
 #ifndef API_ETCD_ENCODER_H
 #define API_ETCD_ENCODER_H
 
@@ -11,27 +21,37 @@
 #include <src/api/etcd/etcd.pb-c.h>
 
 struct encoder {
-    struct json *json; /* NULL: protobuf */
-    unsigned char *at; /* protobuf: the output; NULL: only count */
-    size_t size;       /* protobuf: bytes so far */
+    struct json *json; /* The buffer for JSON output, or NULL to write protobuf. */
+    /* The start of the buffer for protobuf output.  If it is NULL, the encoder only counts
+     * bytes. */
+    unsigned char *at;
+    size_t size; /* The number of protobuf bytes written or counted so far. */
 };
 
-/* Writes one piece.  Must have no side effects: protobuf runs it twice, first to count bytes. */
+/* A callback that writes one piece of a response to `encoder`.  It must have no side effects,
+ * because for protobuf it runs twice: first to count the bytes, and then to write them. */
 typedef void encode_fn(struct encoder *encoder, const void *arg);
+/* Returns the number of protobuf bytes that `encode` would write. */
 size_t encoded_size(encode_fn *encode, const void *arg);
 
-/* Sizes in protobuf, with the tag and the length.  They need no values, only `value_size`. */
+/* These three functions return the protobuf size of a nested message, including its tag and its
+ * length.  The item's value need not have been read, because only `value_size` is used. */
 uint64_t nested_size(uint64_t content_size);
 size_t key_value_size(const struct kv_item *item, bool with_value);
 size_t event_size(const struct kv_change *change);
 
-/* `field` is the place in the enclosing message; its number is below 16.  NULL: there is none. */
+/* In the functions below, `field` is the field of the enclosing message that holds the new message.
+ * Its field number must be below 16. */
 
-/* Begins a message of `content_size` bytes, and writes the fields that are set in `message`. */
+/* Begins a message, and writes the fields that are set in `message`.  `content_size` is the
+ * protobuf size of the whole message, including the fields that the caller adds before
+ * encode_close.  For the outermost message, pass NULL as `field`; `content_size` is then
+ * ignored. */
 void encode_open(struct encoder *encoder, const ProtobufCFieldDescriptor *field,
                  const ProtobufCMessage *message, uint64_t content_size);
 void encode_close(struct encoder *encoder);
-/* Around the elements of a field.  These do nothing unless it is repeated. */
+/* Call these two functions before and after the elements of `field`.  They write the brackets of a
+ * JSON array, and do nothing for protobuf or for a field that is not repeated. */
 void encode_open_list(struct encoder *encoder, const ProtobufCFieldDescriptor *field);
 void encode_close_list(struct encoder *encoder, const ProtobufCFieldDescriptor *field);
 
@@ -40,7 +60,7 @@ void encode_key_value(struct encoder *encoder, const ProtobufCFieldDescriptor *f
 void encode_event(struct encoder *encoder, const ProtobufCFieldDescriptor *field,
                   const struct kv_change *change);
 
-/* Borrows the item's bytes. */
+/* Converts a stored key to etcd's KeyValue message, which points into the item's key and value. */
 Etcd__KeyValue key_value_of(const struct kv_item *item);
 
 #endif

@@ -1,5 +1,5 @@
-/* errors.c - maps our error codes to etcd's gRPC codes and texts, and those to the HTTP status
- * and JSON of the gateway. */
+/* errors.c - translates Holdfast's error codes to etcd's gRPC codes and texts.  For etcd's JSON
+ * gateway, it also gives each error an HTTP status and a JSON body. */
 #include "errors.h"
 
 struct rpc_error error_of(enum err err, const char *message)
@@ -8,7 +8,8 @@ struct rpc_error error_of(enum err err, const char *message)
         [OK] = ETCD_OK,
         [ERR_UNAUTHENTICATED] = ETCD_ERROR(UNAUTHENTICATED, "invalid auth token"),
         [ERR_FORBIDDEN] = ETCD_ERROR(PERMISSION_DENIED, "permission denied"),
-        /* of a put that keeps the value or the lease */
+        /* In etcd's API, only a put with `ignore_value` or `ignore_lease` has a condition, which is
+         * that the key exists. */
         [ERR_CONDITION_FAILED] = ETCD_ERROR(INVALID_ARGUMENT, "key not found"),
         [ERR_OUT_OF_RANGE] =
             ETCD_ERROR(OUT_OF_RANGE, "mvcc: required revision is a future revision"),

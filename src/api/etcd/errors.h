@@ -1,4 +1,5 @@
-/* errors.h - etcd's errors.  Its clients recognise them by their exact text. */
+/* errors.h - the errors of etcd's API, each a gRPC code with a text.  etcd's clients recognise an
+ * error by its exact text, so the texts that begin with "etcdserver: " must not be reworded. */
 #ifndef API_ETCD_ERRORS_H
 #define API_ETCD_ERRORS_H
 
@@ -18,15 +19,19 @@ struct rpc_error {
 #define ETCD_CANCELLED ((struct rpc_error){ GRPC_CANCELLED, "context canceled" })
 #define ETCD_EMPTY_KEY ETCD_ERROR(INVALID_ARGUMENT, "key is not provided")
 #define ETCD_NO_USER ETCD_ERROR(INVALID_ARGUMENT, "user name is empty")
+/* A large response is read twice, first for its size and then to send it.  This error ends the call
+ * if the second read finds different data, for example because of a compaction. */
 #define ETCD_VIEW_CHANGED                                                                          \
     ((struct rpc_error){ GRPC_UNAVAILABLE, "the data became unreadable while it was sent: retry" })
 #define ETCD_TOO_LARGE ((struct rpc_error){ GRPC_INVALID_ARGUMENT, ETCD_TOO_LARGE_TEXT })
 
-/* Translates an error to etcd's.  Without an equivalent, the text is `message` (may be NULL). */
+/* Translates a Holdfast error to etcd's.  If etcd has no equivalent, the result has `message` as
+ * its text, or the standard text of `err` if `message` is NULL. */
 struct rpc_error error_of(enum err err, const char *message);
 int error_http_status(struct rpc_error error);
-/* An error in the gateway's format: a whole response, or the last line of a stream.  Includes the
- * members of both etcd 3.4 and later releases. */
+/* Writes an error as the JSON of etcd's HTTP gateway.  With `in_stream`, the error is the last line
+ * of a streamed response; otherwise it is the whole response.  etcd 3.4 and later releases name the
+ * JSON members differently, so both sets of members are written. */
 void error_write_json(struct json *out, struct rpc_error error, bool in_stream);
 
 #endif

@@ -1,4 +1,7 @@
-/* etcd_api.h - the entry points through which the HTTP workers and the routing reach etcd's API. */
+/* etcd_api.h - the entry points through which the HTTP workers and the routing reach etcd's API.
+ *
+ * Clients call that API either by gRPC or through the *JSON gateway*, which offers the same methods
+ * as HTTP POSTs under /v3.  docs/internals/ETCD_API.md follows a call through this folder. */
 #ifndef API_ETCD_ETCD_API_H
 #define API_ETCD_ETCD_API_H
 
@@ -14,11 +17,12 @@ struct h2_stream;
 #define ETCD_CLUSTER_VERSION "3.7.0"
 #define ETCD_TOO_LARGE_TEXT "etcdserver: request is too large"
 
-/* Returns true if the request belongs to etcd's API, by gRPC or by the JSON gateway.  Then also
- * sets call->route to the requested method, or to NULL if the method is unknown. */
+/* Returns true if the request belongs to etcd's API, by gRPC or by the JSON gateway.  For such a
+ * request, the function also creates call->rpc, and sets call->route to the requested method, or to
+ * NULL if the method is unknown. */
 bool etcd_claim(struct call *call);
-/* Returns the name of the method that worker->methods[i] counts, such as "etcdserverpb.KV/Range".
- * Returns NULL if `i` is past the last method. */
+/* Returns the name of the method with index `i`, such as "etcdserverpb.KV/Range", or NULL if `i` is
+ * past the last method.  The method's metrics have the same index in worker->methods. */
 const char *etcd_method_name(size_t i);
 /* Returns true if this gRPC call must reach its handler as soon as its headers have arrived, before
  * its first message. */

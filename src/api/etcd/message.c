@@ -1,5 +1,8 @@
-/* message.c - protobuf input.  protobuf-c recurses and allocates without a limit, and accepts any
- * number for an enum, so the bytes are checked before it sees them. */
+/* message.c - decodes protobuf requests, and translates their key ranges.
+ *
+ * protobuf-c is not safe for hostile input: it recurses and allocates without a limit, and accepts
+ * any number for an enum.  So this file first walks over the bytes to check them, and passes only
+ * valid messages to protobuf-c. */
 #include "message.h"
 
 #include <holdfast/err.h>
@@ -7,8 +10,10 @@
 
 #include <string.h>
 
-enum { VARINT = 0, FIXED64 = 1, DELIMITED = 2, FIXED32 = 5 }; /* wire types */
+enum { VARINT = 0, FIXED64 = 1, DELIMITED = 2, FIXED32 = 5 }; /* These are protobuf's wire types. */
 
+/* An unknown field counts as this many fields against the limit, so a message may have about 32
+ * unknown fields. */
 enum { UNKNOWN_COST = MESSAGE_FIELDS_MAX / 32 };
 
 void *message_new(struct arena *arena, const ProtobufCMessageDescriptor *type)
@@ -57,7 +62,8 @@ static bool take_content(struct slice *rest, unsigned wire_type, struct slice *o
     }
 }
 
-/* The values of our enums count up from 0. */
+/* Returns true if all varints in `content` are values of the enum `type`.  Every enum in etcd.proto
+ * numbers its values 0, 1, 2 and so on, so one comparison is enough. */
 static bool enums_valid(const ProtobufCEnumDescriptor *type, struct slice content, int *fields_left)
 {
     uint64_t value;
@@ -67,6 +73,8 @@ static bool enums_valid(const ProtobufCEnumDescriptor *type, struct slice conten
     return true;
 }
 
+/* Returns true if `rest` is a well-formed message of this type, within the limits on nesting and on
+ * the number of fields.  Subtracts the fields that it finds from *fields_left. */
 static bool is_valid(const ProtobufCMessageDescriptor *type, struct slice rest, int depth_left,
                      int *fields_left)
 {
@@ -79,11 +87,14 @@ static bool is_valid(const ProtobufCMessageDescriptor *type, struct slice rest, 
             return false;
         const ProtobufCFieldDescriptor *field =
             protobuf_c_message_descriptor_get_field(type, (unsigned)(tag >> 3));
-        if (field == NULL) { /* protobuf-c keeps each, at many times its size */
+        /* protobuf-c stores each unknown field, in many times the memory of its encoding, so such a
+         * field counts extra. */
+        if (field == NULL) {
             *fields_left -= UNKNOWN_COST;
             continue;
         }
-        /* protobuf-c would merge the two, in quadratic time.  No client sends that. */
+        /* Refuse a second occurrence of a field that is not repeated.  protobuf-c would merge the
+         * occurrences in quadratic time, and no real client sends them. */
         uint64_t bit = UINT64_C(1) << (field - type->fields);
         if ((seen & bit) != 0 && field->label != PROTOBUF_C_LABEL_REPEATED)
             return false;
@@ -123,9 +134,10 @@ void *message_unpack(struct arena *arena, const ProtobufCMessageDescriptor *type
     return message;
 }
 
-/* ---- ranges of keys */
+/* ---- Key ranges */
 
-/* An equivalent bound within the key size limit.  Size 0: above all keys. */
+/* Returns a range bound of at most KEY_SIZE_MAX bytes that selects the same keys as `bound`.  If
+ * `bound` is too long and lies above every possible key, the result is empty. */
 static struct slice shorten(struct arena *arena, struct slice bound)
 {
     if (bound.size <= KEY_SIZE_MAX)
@@ -138,7 +150,8 @@ struct key_range key_range_of(struct arena *arena, ProtobufCBinaryData key,
 {
     struct key_range range = { range_end.len > 0, shorten(arena, slice_of_field(key)),
                                shorten(arena, slice_of_field(range_end)) };
-    if (slice_equal(slice_of_field(range_end), slice_of("", 1))) /* a NUL: to the end */
+    /* In etcd, a `range_end` of one NUL byte means that the range has no upper bound. */
+    if (slice_equal(slice_of_field(range_end), slice_of("", 1)))
         range.upper.size = 0;
     if (key.len > KEY_SIZE_MAX && (!range.ranged || range.lower.size == 0)) {
         range.ranged = true;

@@ -1,7 +1,13 @@
-/* message_json.c - any message as the JSON of etcd's gateway, by its descriptor.
+/* message_json.c - converts any message of etcd.proto to and from the JSON of etcd's HTTP gateway.
+ * The code follows protobuf-c's field descriptors, so it knows no particular message.
  *
- * 64-bit integers are strings, bytes are base64, enums are names, and zero values are left out.
- * Input may also have bare numbers and names in camel case; unknown members are ignored. */
+ * In this JSON, 64-bit integers are strings, bytes are base64, enums are names, and zero values are
+ * left out:
+ *
+ *     {"key":"Zm9v","limit":"10","sort_order":"DESCEND"}
+ *
+ * A request may also have unquoted numbers, and member names in camel case.  Unknown members are
+ * ignored. */
 #include "../json_scan.h"
 #include "../problem.h"
 #include "arena.h"
@@ -20,6 +26,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* Returns the size of one value of this field in the C struct that protobuf-c generates. */
 static size_t size_of(const ProtobufCFieldDescriptor *field)
 {
     switch (field->type) {
@@ -36,7 +43,7 @@ static size_t size_of(const ProtobufCFieldDescriptor *field)
     }
 }
 
-/* ---- writing */
+/* ---- Writing JSON */
 
 static bool is_zero(const ProtobufCFieldDescriptor *field, const void *value)
 {
@@ -114,7 +121,7 @@ void message_write_json(struct json *out, const char *name, const ProtobufCMessa
     json_close(out, '}');
 }
 
-/* ---- reading */
+/* ---- Reading JSON */
 
 static void *read_message(struct arena *arena, const ProtobufCMessageDescriptor *type,
                           const cJSON *object, struct problem *problem);
@@ -128,7 +135,8 @@ static bool read_enum(const ProtobufCEnumDescriptor *type, const char *text, uns
     return number < type->n_values;
 }
 
-/* Line breaks are ignored: base64(1) writes them. */
+/* Decodes the base64 in `text`, which is modified.  Line breaks are skipped, because users build
+ * requests with the `base64` command, which wraps long lines. */
 static bool read_bytes(struct arena *arena, char *text, ProtobufCBinaryData *out)
 {
     size_t size = 0;
@@ -139,7 +147,9 @@ static bool read_bytes(struct arena *arena, char *text, ProtobufCBinaryData *out
     return base64_decode(BASE64_STANDARD, slice_of(text, size), out->data, &out->len);
 }
 
-/* Returns NULL, or a description of the expected value. */
+/* Stores the JSON value `item` in `out`, and returns NULL on success.  If the value does not suit
+ * the field's type, returns a description of a valid value for the error message.  Numbers arrive
+ * here as strings (see json_scan_next). */
 static const char *read_scalar(struct arena *arena, const ProtobufCFieldDescriptor *field,
                                const cJSON *item, void *out)
 {
@@ -191,7 +201,8 @@ static bool read_field(struct arena *arena, const ProtobufCFieldDescriptor *fiel
     return true;
 }
 
-/* range_end, rangeEnd and RangeEnd are the same. */
+/* Returns true if the JSON member name `given` means the protobuf field `name`.  Case is ignored
+ * and underscores may be omitted, so "range_end", "rangeEnd" and "RangeEnd" all match. */
 static bool is_named(const char *name, const char *given)
 {
     for (; *name != '\0'; name++) {

@@ -1,10 +1,14 @@
-/* methods.c - the table of etcd's methods.  Like a route, each says what a client needs. */
+/* methods.c - the table of the methods of etcd's API, and the lookup of a request's method.
+ *
+ * Each row is also an ordinary route (struct route), so a method passes the same checks of
+ * credentials and rate limits as a REST request.  To add a method, add its messages to etcd.proto,
+ * its handler to a file in services/, and a row here. */
 #include "../call.h"
 #include "../http_worker.h"
 #include "../rest/leases.h"
 #include "etcd_api.h"
 #include "rpc.h"
-#include "services/services.h" /* The macros below paste the names of the handlers together. */
+#include "services/services.h" /* METHOD below builds the names of these handlers. */
 
 #include <holdfast/blob.h>
 #include <holdfast/grpc.h>
@@ -30,7 +34,12 @@
 #define LEASE "etcdserverpb.Lease/Lease"
 #define ELECTION "v3electionpb.Election/"
 
-/* KEYS is only for methods whose first operation names all that they touch. */
+/* The columns are the gRPC method, its path in the JSON gateway ("" if it has none), the request's
+ * message type, the handler, the latency class, and what the client must prove (enum route_needs).
+ *
+ * With KEYS, the client's identity is not verified before the handler runs; the node checks it
+ * during the handler's first request to the node.  So use KEYS only if that first request names
+ * every key that the method touches. */
 static const struct method methods[] = {
     METHOD(KV "Range", "/kv/range", range_request, range, READ, KEYS),
     METHOD(KV "RangeStream", "", range_request, range_stream, READ, KEYS),
@@ -105,7 +114,8 @@ const char *etcd_method_name(size_t i)
     return i < sizeof methods / sizeof methods[0] ? methods[i].route.label : NULL;
 }
 
-/* Takes `prefix` off the path, except for its last `kept` bytes. */
+/* If *path begins with `prefix`, removes the prefix except for its last `kept` bytes, and returns
+ * true.  For example, the prefix "/v3/" with `kept` 1 turns "/v3/watch" into "/watch". */
 static bool strip(struct slice *path, const char *prefix, size_t kept)
 {
     size_t size = strlen(prefix) - kept;
@@ -124,7 +134,8 @@ bool etcd_claim(struct call *call)
         if (!strip(&path, "/v3/", 1) && !strip(&path, "/v3beta/", 1) &&
             !strip(&path, "/v3alpha/", 1))
             return false;
-        strip(&path, "/kv/lease/", strlen("/lease/")); /* their legacy path */
+        /* etcd also serves its lease methods under the older path /kv/lease/. */
+        strip(&path, "/kv/lease/", strlen("/lease/"));
     }
     for (size_t i = 0; i < sizeof methods / sizeof methods[0] && found == NULL; i++)
         if (http_request_method(call->http) == HTTP_POST &&

@@ -1,12 +1,18 @@
-/* range_read.c - scans a range in the node, page by page in one view.
+/* range_read.c - reads the keys of a RangeRequest from the node, page by page.  All pages are read
+ * at one revision, so they are consistent with each other.
  *
- * In the order of keys, measuring reads the first page with values, adds up the sizes of the other
- * items from the index, and lets the node count the keys beyond the limit.  As in etcd, `count` is
- * the number of all keys in the range, regardless of the limit and the filters.
+ * For a response in key order, measuring reads the first page with its values.  It takes the sizes
+ * of the later items from the key index, without reading their values.  Beyond the request's limit,
+ * the node only counts the keys.  That count is needed because etcd's `count` covers all keys in
+ * the range, regardless of the limit and the filters.
  *
- * In any other order, one scan of the whole range finds each batch of items (sorter.h).  It reads
- * only the index, unless the order is by value; values are then fetched one by one.  With a
- * limit, measuring needs such scans too.  No client paces those, so they share one deadline. */
+ * For any other order, the items are sorted in batches of bounded size (sorter.h), and each batch
+ * costs one scan of the whole range.  Unless the order is by value, the scan reads mostly keys, and
+ * the values are then fetched one by one.
+ *
+ * If a sorted request has a limit, the size of the response depends on which items come first, so
+ * measuring must sort too.  Nothing is sent during those scans, which could take very long.  So
+ * they all share one deadline. */
 #include "range_read.h"
 
 #include "encoder.h"
@@ -21,17 +27,20 @@
 #include <src/api/etcd/etcd.pb-c.h>
 #include <sys/param.h>
 
-enum { BATCH_BYTES = 4 * 1024 * 1024 }; /* RANGE_PAGE_BYTES while memory is short */
+/* The memory for sorting one range.  While memory is short, RANGE_PAGE_BYTES is used instead. */
+enum { BATCH_BYTES = 4 * 1024 * 1024 };
 
-/* Not a timeout, which etcd's clients would retry. */
+/* Sorting that misses its deadline is not reported as a timeout, because etcd's clients would retry
+ * after a timeout and repeat the expensive work. */
 static const struct rpc_error SORT_TOO_SLOW = {
     .code = GRPC_RESOURCE_EXHAUSTED,
     .text = "sorting takes too long; use a smaller limit or range, or sort by key"
 };
 
+/* How much a read returns: only the number of keys, the keys, or the keys with their values. */
 enum detail { COUNT, KEYS, VALUES };
 
-/* ---- what the request wants */
+/* ---- What the request asks for */
 
 static bool is_by_key(const struct range_read *range)
 {
@@ -71,9 +80,10 @@ static enum detail response_detail(const Etcd__RangeRequest *request)
     return request->count_only ? COUNT : request->keys_only ? KEYS : VALUES;
 }
 
-/* ---- memory */
+/* ---- Buffers, and accounting for their memory */
 
-/* False: memory is short. */
+/* Updates the memory that the range has reserved to the current size of its buffers.  Returns false
+ * if the client now holds more than its share of the node's memory. */
 static bool count_memory(struct call *call, struct range_read *range)
 {
     rpc_release(call, range->held);
@@ -110,7 +120,8 @@ static void set_last(struct range_read *range, struct kv_item item)
     kv_page_add(&range->last, &item);
 }
 
-static void set_after(struct range_read *range, struct blob *after /* takes */)
+/* Sets the key after which the scan continues, and takes over the caller's reference to `after`. */
+static void set_after(struct range_read *range, struct blob *after)
 {
     blob_unref(range->after);
     range->after = after;
@@ -147,7 +158,7 @@ void range_clear(struct range_read *range)
     set_after(range, NULL);
 }
 
-/* ---- one operation */
+/* ---- Reading one page from the node */
 
 static void submit(struct call *call, void (*finish)(struct call *))
 {
@@ -155,7 +166,9 @@ static void submit(struct call *call, void (*finish)(struct call *))
     struct read_point *read = &call->op.read;
     if (range->view.revision != 0) {
         op_read_at(&call->op, range->view);
-        call->parameters.consistency = CONSISTENCY_STALE; /* a view does not change */
+        /* The data at a fixed revision never changes, so later pages need no check with the
+         * leader. */
+        call->parameters.consistency = CONSISTENCY_STALE;
     } else {
         read->revision = (uint64_t)MAX(range->request->revision, 0);
         read->sub = 0;
@@ -170,7 +183,8 @@ static void read_key(struct call *call, struct slice key, void (*finish)(struct 
     submit(call, finish);
 }
 
-/* Continues the scan.  `wanted`: how many more items the response can take. */
+/* Asks the node for the next page of the range.  `wanted` is how many more items the response can
+ * take.  The node does not apply the request's filters, so a filtered read ignores `wanted`. */
 static void read_page(struct call *call, enum detail detail, uint64_t wanted,
                       void (*finish)(struct call *))
 {
@@ -194,7 +208,8 @@ static void read_page(struct call *call, enum detail detail, uint64_t wanted,
     submit(call, finish);
 }
 
-/* Takes the result of either operation, and advances the scan.  False: the call has failed. */
+/* Moves the result of read_page into `out`, and advances the scan.  The first page also fixes the
+ * revision of all later reads.  Returns false if the read failed, which ends the call. */
 static bool take_page(struct call *call, struct list_result *out)
 {
     struct range_read *range = call->rpc->read;
@@ -220,9 +235,10 @@ static bool take_page(struct call *call, struct list_result *out)
     return true;
 }
 
-/* ---- in the order of keys */
+/* ---- Responses in key order */
 
-/* Makes the page of the wanted items, as many as the response still needs. */
+/* Fills range->page with those items of `found` that pass the request's filters, up to the number
+ * that the response still needs. */
 static void select_items(struct range_read *range, struct list_result *found)
 {
     uint64_t needed = range->n - range->n_sent;
@@ -238,6 +254,8 @@ static void select_items(struct range_read *range, struct list_result *found)
             add_to_page(range, &item);
 }
 
+/* Adds the items that pass the request's filters to the response's item count and size.  Sets
+ * range->more when an item exceeds the request's limit. */
 static void measure_items(struct range_read *range, struct slice items)
 {
     const Etcd__RangeRequest *request = range->request;
@@ -313,11 +331,13 @@ static void fetch_by_key(struct call *call)
     read_page(call, response_detail(range->request), range->n - range->n_sent, on_page_fetched);
 }
 
-/* ---- in another order */
+/* ---- Responses sorted by version, revision or value */
 
 static void scan_for_batch(struct call *call);
 static void fetch_sorted(struct call *call);
 
+/* Starts a scan of the whole range, to find up to `limit` items that follow range->last in the sort
+ * order. */
 static void begin_batch(struct call *call, uint64_t limit)
 {
     struct range_read *range = call->rpc->read;
@@ -328,7 +348,8 @@ static void begin_batch(struct call *call, uint64_t limit)
     scan_for_batch(call);
 }
 
-/* Moves items from the batch to the page.  True: it stopped at *next, which lacks its value. */
+/* Moves items from the sorted batch to range->page, until the page is full or the batch is used up.
+ * Returns true if it stopped early at the item *next, whose value must first be read. */
 static bool fill_page(struct range_read *range, struct kv_item *next)
 {
     for (size_t at = range->batch_at;
@@ -341,8 +362,10 @@ static bool fill_page(struct range_read *range, struct kv_item *next)
     return false;
 }
 
-/* The first scan has measured all matching items.  If there are more than the limit, only the first
- * items count towards the size; `n_sent` counts them. */
+/* Continues measuring after a scan has produced a sorted batch.  The first scan has added up the
+ * sizes of the items in key order, which is correct if all of them will be sent.  If the limit cuts
+ * some off (range->more), the size is added up again from the sorted batches.  Meanwhile
+ * range->n_sent counts the items that were added up. */
 static void measure_batch(struct call *call)
 {
     struct range_read *range = call->rpc->read;
@@ -378,8 +401,9 @@ static void add_to_batch(struct range_read *range, const struct kv_page *items)
             sorter_add(&range->sorter, &item);
 }
 
-/* A batch stays in memory between operations, and cannot be dropped like a page.  While memory is
- * short, only started responses continue, with small batches. */
+/* Returns false if the call must fail for lack of memory.  A batch cannot be dropped in the middle
+ * of its scan, so it is shrunk instead while memory is short.  If that is not enough, only a
+ * response that has already begun may continue. */
 static bool may_keep_batch(struct call *call, struct range_read *range)
 {
     if (count_memory(call, range))
@@ -455,7 +479,7 @@ static void fetch_sorted(struct call *call)
         begin_batch(call, range->n - range->n_sent);
 }
 
-/* ---- measuring and fetching */
+/* ---- Starting to measure or to fetch */
 
 static void begin_measuring(struct call *call)
 {
@@ -466,7 +490,8 @@ static void begin_measuring(struct call *call)
         begin_batch(call, limit_of(range->request));
 }
 
-/* The node would wait for a future revision; etcd refuses it. */
+/* Starts measuring if the revision that the request names exists.  Without this check, the node
+ * would wait for a future revision, but etcd's clients expect an error. */
 static void check_revision(struct call *call)
 {
     uint64_t revision = (uint64_t)call->rpc->read->request->revision;
@@ -476,7 +501,9 @@ static void check_revision(struct call *call)
         call->parameters.consistency = CONSISTENCY_STALE;
         begin_measuring(call);
     } else if (call->op.read.consistency != CONSISTENCY_LINEARIZABLE && call->node.leader != 0) {
-        call->parameters.consistency = CONSISTENCY_LINEARIZABLE; /* perhaps this node only lags */
+        /* The revision may exist although this node has not applied it yet.  Catch up with the
+         * leader, and check again. */
+        call->parameters.consistency = CONSISTENCY_LINEARIZABLE;
         call_submit(call, OP_BARRIER, check_revision);
     } else {
         rpc_fail(call, error_of(ERR_OUT_OF_RANGE, NULL));
@@ -486,7 +513,9 @@ static void check_revision(struct call *call)
 void range_allow_stale(struct call *call)
 {
     call->parameters.consistency = CONSISTENCY_SERIALIZABLE;
-    /* A member of etcd answers a write after it has applied it; our followers answer earlier. */
+    /* A client of etcd sees its own writes even in a serializable read, because an etcd member
+     * answers a write only after applying it.  A Holdfast follower may answer earlier, so the read
+     * waits for the latest write that this worker has answered. */
     if (call_node(call)->leader != 0)
         call->parameters.min_revision = call->worker->written_revision;
 }

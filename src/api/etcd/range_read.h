@@ -1,10 +1,19 @@
-/* range_read.h - the items of a RangeRequest: counted, filtered, sorted and limited.
+/* range_read.h - reads the keys that a RangeRequest selects, with its filters, sort order and
+ * limit.
  *
- * gRPC needs a message's size first.  So a range is *measured*, and its items are then *fetched*
- * from the same view, a page at a time.  Measuring keeps the first page: for a small range that is
- * all, after one operation.
+ * gRPC sends a message's size before the message, but a range may be too large for memory.  So a
+ * range is read in two passes.  *Measuring* computes the number and the encoded size of the items
+ * (keys with their values).  *Fetching* then reads those items one page at a time, at the same
+ * revision.  Measuring keeps the first page, so a small range needs only one read.
  *
- * Both use call->op.  On an error the call fails, and `done` is not called. */
+ *     range_measure                        sets `n` and `bytes`, and usually the first page
+ *     while n_sent < n:
+ *         range_fetch, if n_items is 0     reads the next page into `items`
+ *         send `items`
+ *         range_page_sent
+ *
+ * Both passes use call->op.  After an error the call fails, and the `done` callback does not
+ * run. */
 #ifndef API_ETCD_RANGE_READ_H
 #define API_ETCD_RANGE_READ_H
 
@@ -17,49 +26,69 @@
 
 #include <src/api/etcd/etcd.pb-c.h>
 
-enum { RANGE_PAGE_BYTES = 256 * 1024 }; /* but a page has at least one item */
+/* The approximate size of a page of items.  A page has at least one item, however large. */
+enum { RANGE_PAGE_BYTES = 256 * 1024 };
 
 struct range_read {
-    const Etcd__RangeRequest *request; /* its keys are ignored */
+    /* The request gives the filters, order and limit.  Its `key` and `range_end` are ignored in
+     * favour of `keys`. */
+    const Etcd__RangeRequest *request;
     struct key_range keys;
-    struct kv_position view; /* zeros: the first operation finds it, as the request says */
+    /* The fixed point in the history at which all pages are read (kv.h).  If the caller leaves it
+     * zero, the first read sets it to the request's revision, or else to the latest revision. */
+    struct kv_position view;
 
-    /* after measuring */
+    /* ---- The results of measuring */
     bool measured;
-    uint64_t count;    /* of all keys in the range */
-    uint64_t n, bytes; /* of the items in the response; see key_value_size */
+    uint64_t count; /* The number of keys in the range, regardless of the filters and the limit. */
+    uint64_t n, bytes; /* The number of items in the response, and their total size in protobuf. */
+    /* True if the request's limit has cut off further items. */
     bool more;
-    uint64_t revision; /* for the header, if `view` was zeros */
+    /* The revision for the response's header.  It is set only if the caller left `view` zero. */
+    uint64_t revision;
 
-    /* the page: the next items of the response, for kv_items_next; perhaps none */
+    /* The current page: the response's next `n_items` items, to be read with kv_items_next.  The
+     * page is empty if it has not been fetched yet. */
     struct slice items;
     uint64_t n_items;
-    uint64_t n_sent; /* before these */
-    size_t held;     /* memory that is counted by rpc_reserve */
-    bool over_share; /* which has refused it */
+    uint64_t n_sent; /* The number of items in the pages that were already sent. */
+    size_t held;     /* The bytes that this range has reserved with rpc_reserve. */
+    bool over_share; /* True if the last reservation exceeded the client's share of memory. */
 
-    /* private */
+    /* ---- Fields that only range_read.c uses */
     void (*done)(struct call *call);
-    struct kv_page page; /* holds `items`, unless they are borrowed */
-    struct kv_page last; /* the item that was sent last */
-    struct blob *after;  /* a scan of the range has come this far; NULL: it has not begun */
+    /* The buffer behind `items`, unless range_measure_known has set `items` to the caller's
+     * bytes. */
+    struct kv_page page;
+    /* Holds the item that was sent last.  The next page continues after that item. */
+    struct kv_page last;
+    /* The key after which the current scan continues, or NULL to scan from the start of the
+     * range. */
+    struct blob *after;
     struct sorter sorter;
-    size_t batch_at; /* the next item of the sorter's batch */
+    size_t batch_at; /* The byte offset in sorter.items of the next item to move to the page. */
 };
 
-/* For a client that accepts serializable reads. */
+/* Lets the call read this node's local state without asking the leader.  Use it for a request that
+ * sets etcd's `serializable` flag. */
 void range_allow_stale(struct call *call);
 
-/* These two need only `request`, `keys` and perhaps `view` to be set; the rest is zero. */
+/* Measures the range, and then calls `done`.  The caller sets `request`, `keys` and optionally
+ * `view`, and leaves the other fields of `range` zero. */
 void range_measure(struct call *call, struct range_read *range, void (*done)(struct call *));
-/* Measures a range whose only item, if any, is known.  Borrows it as the page. */
+/* Replaces range_measure for a single key that a transaction has already read.  `items` holds that
+ * key's item, or is empty if the key does not exist.  The bytes are not copied. */
 void range_measure_known(struct range_read *range, struct slice items);
 
-/* Reads the next page.  There must be none, and n_sent < n. */
+/* Reads the next page into range->items, and then calls `done`.  The current page must be empty,
+ * and range->n_sent must be less than range->n. */
 void range_fetch(struct call *call, struct range_read *range, void (*done)(struct call *));
+/* Records that the caller has sent the current page, and frees the page. */
 void range_page_sent(struct call *call, struct range_read *range);
-/* Frees what can be fetched again. */
+/* Frees the current page without sending it, to save memory.  range_fetch can read it again. */
 void range_drop_page(struct call *call, struct range_read *range);
-void range_clear(struct range_read *range); /* on any thread; releases no reservation */
+/* Frees the range's buffers, but does not release their memory reservation (rpc_release).  May be
+ * called on any thread. */
+void range_clear(struct range_read *range);
 
 #endif

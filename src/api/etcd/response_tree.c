@@ -1,5 +1,9 @@
-/* response_tree.c - measures the ranges of a response, then sends it in pieces.  A piece reaches
- * from where the previous one ended to the first item that is not in memory. */
+/* response_tree.c - measures the key ranges of a response, and then sends the response in pieces.
+ *
+ * Each message in the tree is a *part*.  The parts are linked in the order of their encoding, in
+ * which a parent precedes its children.  A *piece* is as much of the encoding as can be written
+ * without reading from the node.  It begins where the previous piece ended, and ends before the
+ * first key that is not in memory. */
 #include "response_tree.h"
 
 #include "../security/audit_line.h"
@@ -18,11 +22,16 @@
 #include <src/api/etcd/etcd.pb-c.h>
 
 struct response_part {
-    struct response_part *parent, *next;   /* `next`: in the order of sending */
-    const ProtobufCFieldDescriptor *field; /* in the parent */
+    /* `parent` is the enclosing message, and `next` is the message that is encoded after this one
+     * begins. */
+    struct response_part *parent, *next;
+    const ProtobufCFieldDescriptor *field; /* The field of the parent that holds this message. */
     ProtobufCMessage *message;
-    uint64_t size;            /* in protobuf, with its items and children */
-    struct range_read *range; /* or NULL */
+    /* The message's size in protobuf, including its range's items and its child messages. */
+    uint64_t size;
+    /* The keys that are sent in the message's field `items_field`, or NULL if the message has
+     * none. */
+    struct range_read *range;
     const ProtobufCFieldDescriptor *items_field;
 };
 
@@ -30,13 +39,18 @@ struct response {
     struct response_part root, *newest;
     Etcd__Header header;
     uint64_t revision;
-    struct response_part *current; /* being measured, later being sent */
-    bool is_open;                  /* the beginning of `current` was sent */
+    /* The part that is being measured or, after all measuring, the first part that is not
+     * completely sent. */
+    struct response_part *current;
+    bool is_open; /* True if an earlier piece has already sent the beginning of `current`. */
+    /* True while the node reads the next page for `current`. */
     bool fetching;
-    size_t kept; /* bytes of first pages */
+    /* Measuring keeps each range's first page for sending.  This is the total size of those
+     * pages. */
+    size_t kept;
 };
 
-/* ---- building */
+/* ---- Building the tree */
 
 static void clear_response(void *state)
 {
@@ -82,9 +96,10 @@ struct range_read *response_add_range(struct call *call, struct response_part *p
     return part->range;
 }
 
-/* ---- pieces */
+/* ---- Encoding a piece */
 
-/* No item of this part remains to be fetched. */
+/* Returns true if every item of the part is either sent or in its current page, so that nothing
+ * remains to be fetched from the node. */
 static bool is_in_memory(const struct response_part *part)
 {
     return part->range == NULL || part->range->n_sent + part->range->n_items == part->range->n;
@@ -111,7 +126,7 @@ static void open_part(struct encoder *encoder, const struct response_part *part)
     encode_open(encoder, part->field, part->message, part->size);
 }
 
-/* Closes the parts that end with this one. */
+/* Closes `part` unless its children follow, and then each ancestor that has no further children. */
 static void close_parts(struct encoder *encoder, const struct response_part *part)
 {
     const struct response_part *stays_open = part->next != NULL ? part->next->parent : NULL;
@@ -135,6 +150,8 @@ static void encode_piece(struct encoder *encoder, const void *arg)
     }
 }
 
+/* Frees the pages that encode_piece has written, and advances response->current to the first part
+ * that is still incomplete. */
 static void piece_sent(struct call *call)
 {
     struct response *response = call->rpc->state;
@@ -149,13 +166,15 @@ static void piece_sent(struct call *call)
     }
 }
 
-/* ---- as a stream */
+/* ---- Sending a large response as the client reads it */
 
 static void send_piece(struct call *call)
 {
     struct response *response = call->rpc->state;
     response->fetching = false;
-    if (!stream_fits(call, encoded_size(encode_piece, response))) { /* wait without the pages */
+    /* There is no memory for the output.  Free the pages while the stream waits; they are fetched
+     * again later. */
+    if (!stream_fits(call, encoded_size(encode_piece, response))) {
         for (struct response_part *part = response->current; part != NULL; part = part->next)
             if (part->range != NULL)
                 range_drop_page(call, part->range);
@@ -182,9 +201,10 @@ static void on_ready(struct call *call)
         send_piece(call);
 }
 
-/* ---- measuring */
+/* ---- Measuring */
 
-/* Computes the sizes of a part and its descendants.  Returns the next part after them. */
+/* Computes the protobuf sizes of `part` and of all its descendants.  Returns the part that follows
+ * the last descendant, or NULL at the end of the response. */
 static struct response_part *add_up(struct response_part *part)
 {
     struct response_part *next = part->next;
@@ -224,7 +244,8 @@ static void begin_sending(struct call *call)
         stream_open(call, &events);
 }
 
-/* False: all ranges are measured. */
+/* Advances response->current to the next part whose range is not measured yet.  Returns false if
+ * all ranges are measured. */
 static bool find_unmeasured(struct response *response)
 {
     while (response->current != NULL &&
@@ -240,6 +261,8 @@ static void on_measured(struct call *call)
     struct response *response = call->rpc->state;
     struct range_read *range = response->current->range;
     bool has_more = find_unmeasured(response);
+    /* A transaction may have thousands of ranges, so only the earliest ones keep their first
+     * page. */
     if (response->kept > RANGE_PAGE_BYTES || (has_more && range->over_share))
         range_drop_page(call, range);
     response->kept += range->held;
@@ -255,7 +278,9 @@ static void measure_current(struct call *call)
     range_measure(call, response->current->range, on_measured);
 }
 
-/* Reads are about to replace the result of the write in call->op.  False: memory is short. */
+/* Reading a range reuses call->op, which destroys the result of the transaction.  So this function
+ * first writes the audit line, and copies the items that point into that result.  Returns false if
+ * the copies exceed the client's share of memory. */
 static bool save_write_result(struct call *call)
 {
     struct response *response = call->rpc->state;

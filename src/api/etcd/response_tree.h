@@ -1,17 +1,19 @@
-/* response_tree.h - the response to Range, Put, DeleteRange and Txn, of any size.
+/* response_tree.h - builds and sends the response to Range, Put, DeleteRange and Txn, however large
+ * it is.
  *
- * It is a tree of small messages, some of which get the items of a range.  For a Txn with a Put and
- * a Range:
+ * The response is a tree of small protobuf messages, called *parts*.  A part may have a range of
+ * keys attached, which is read from the node only when it is needed.  For example, a Txn with a Put
+ * and a Range gives:
  *
  *     TxnResponse
  *         ResponseOp
- *             PutResponse      prev_kv: a range
+ *             PutResponse      with a range for its field prev_kv
  *         ResponseOp
- *             RangeResponse    kvs: a range
+ *             RangeResponse    with a range for its field kvs
  *
- * All ranges are measured first.  If their items are in memory by then, the call is answered at
- * once.  Otherwise it becomes a stream, and each page is fetched when the client has read the
- * previous one. */
+ * gRPC needs the total size in advance, so the size of each range is measured first.  If that
+ * leaves all keys in memory, the response is sent at once.  Otherwise each page of keys is read
+ * when the client has received the previous page. */
 #ifndef API_ETCD_RESPONSE_TREE_H
 #define API_ETCD_RESPONSE_TREE_H
 
@@ -20,18 +22,22 @@
 
 struct response_part;
 
-/* Makes the outermost part, and replaces rpc->state.  The header of `message` is set when it is
- * sent: to this revision, or with 0 to the one that its range has read. */
+/* Starts a response whose outermost message is `message`, and returns the root of the tree.  This
+ * replaces rpc->state.  `revision` goes into the response's header.  If it is 0, the header gets
+ * the revision at which the root's range is read. */
 struct response_part *response_begin(struct call *call, void *message, uint64_t revision);
-/* Parts are added in the order in which they are sent.  All children of a part are in one field,
- * named as in etcd.proto.  Messages are borrowed. */
+/* Adds `message` as a child of `parent`, in the parent's field that etcd.proto calls `field`.  All
+ * children of one parent must use the same field.  Add the messages depth first, in the order in
+ * which they are to be sent.  `message` is not copied. */
 struct response_part *response_add(struct call *call, struct response_part *parent,
                                    const char *field, void *message);
-/* Fills a field of KeyValues, and the `count` and `more` of a RangeResponse.  The caller sets up
- * the returned range (range_read.h); it may borrow items from the result of call->op. */
+/* Attaches a range of keys to the KeyValue field `field` of `part`.  In a RangeResponse, the range
+ * also supplies `count` and `more`.  The caller sets up the returned range as range_read.h
+ * describes, and may give it items that point into the result of call->op. */
 struct range_read *response_add_range(struct call *call, struct response_part *part,
                                       const char *field);
-/* Ends the call, now or later. */
+/* Measures and sends the response, and then ends the call.  The call may have ended by the time
+ * this function returns. */
 void response_send(struct call *call);
 
 #endif

@@ -1,5 +1,6 @@
-/* rpc.c - what all etcd methods share: decoding the request from gRPC or JSON, accounting for
- * the response's memory, and sending the response or the error. */
+/* rpc.c - the steps that all methods of etcd's API share: decoding the request from gRPC or JSON,
+ * accounting for memory, sending the response or the error, and describing the request for the
+ * audit log. */
 #include "rpc.h"
 
 #include "../client_budgets.h"
@@ -20,7 +21,7 @@
 #include <src/api/etcd/etcd.pb-c.h>
 #include <string.h>
 
-/* ---- memory */
+/* ---- Memory */
 
 void *rpc_state(struct call *call, size_t size)
 {
@@ -29,7 +30,9 @@ void *rpc_state(struct call *call, size_t size)
 
 bool rpc_reserve(struct call *call, size_t bytes)
 {
-    enum { ALWAYS = 4 * 1024 }; /* large reads must not shut out small ones */
+    /* A call may always reserve this many bytes, so that large reads cannot lock out small
+     * reads. */
+    enum { ALWAYS = 4 * 1024 };
     call->rpc->reserved += bytes;
     if (call_hold(call, BUDGET_MEMORY, bytes) || call->rpc->reserved <= ALWAYS)
         return true;
@@ -46,15 +49,19 @@ void rpc_release(struct call *call, size_t bytes)
 static void free_rpc(struct call *call)
 {
     struct rpc *rpc = call->rpc;
-    if (rpc->timer != NULL) /* then no operation is in flight, and this is the worker's thread */
+    /* This function may run on any thread, but libevent's timer belongs to the worker.  That is
+     * safe: while the timer exists, the node has no request of this call, so the worker's thread
+     * frees the call. */
+    if (rpc->timer != NULL)
         event_free(rpc->timer);
     if (rpc->clear_state != NULL)
         rpc->clear_state(rpc->state);
-    struct arena arena = rpc->arena; /* which holds `rpc` */
+    /* `rpc` itself is allocated in its arena, so clear the arena through a copy. */
+    struct arena arena = rpc->arena;
     arena_clear(&arena);
 }
 
-/* ---- responses */
+/* ---- Responses */
 
 uint64_t rpc_revision(const struct node_status *status)
 {
@@ -138,15 +145,18 @@ struct rpc_error rpc_identity_error(const struct call *call)
     return error_of(ERR_UNAUTHENTICATED, NULL);
 }
 
-/* Clients take "too many requests" and "no leader" for "not applied", and a timeout for
- * "unknown". */
+/* Sends the error of a failure in the code that is shared with REST.  etcd's clients take "too many
+ * requests" and "no leader" as proof that a write was not applied.  So a write that may have been
+ * applied is reported as a timeout, which they treat as an unknown outcome. */
 static void fail_with(struct call *call, const struct failure *failure)
 {
     enum err err = failure->outcome == OUTCOME_NOT_APPLIED ? failure->problem->err : ERR_TIMEOUT;
     struct rpc_error error = error_of(err, failure->problem->message);
     if (err == ERR_UNAUTHENTICATED)
         error = rpc_identity_error(call);
-    if (err == ERR_FORBIDDEN && call->op.err != ERR_FORBIDDEN) /* by the rules for browsers */
+    /* The refusal came from the checks of web pages (cross_origin.c), and not from the node.  Keep
+     * its message, which names the flag that allows the request. */
+    if (err == ERR_FORBIDDEN && call->op.err != ERR_FORBIDDEN)
         error.text = failure->problem->message;
     rpc_fail(call, error);
 }
@@ -212,7 +222,7 @@ void rpc_reply_done(struct call *call)
         rpc_reply(call, &(Etcd__Done)ETCD__DONE__INIT);
 }
 
-/* ---- operations */
+/* ---- Requests to the node */
 
 static void run_deferred(evutil_socket_t fd, short what, void *arg)
 {
@@ -252,14 +262,17 @@ bool rpc_failed(struct call *call, uint32_t n_results)
     return false;
 }
 
-/* ---- the audit log.  Only the fields of this table are copied from a request into its line, so a
- * new field cannot put a value or a password into the log. */
+/* ---- The audit log
+ *
+ * Only the request fields in this table are copied into the audit log.  So a field that is later
+ * added to etcd.proto cannot leak a value or a password into the log. */
 
 static const struct {
-    const char *method; /* a part of its name */
+    const char *method; /* The row applies to methods whose name contains this text. */
+    /* The protobuf field `field` is logged as the JSON member `label`. */
     const char *field, *label;
 } audited[] = {
-    /* The first match counts. */
+    /* The first matching row wins, so the rows for specific methods come first. */
     { "Auth/Role", "name", "role" },
     { "v3lockpb", "name", "lock" },
     { "v3electionpb", "name", "lock" },
@@ -322,21 +335,24 @@ static void audit_fields(struct audit_line *line, const char *method,
         const void *value = base + field->offset;
         bool repeated = field->label == PROTOBUF_C_LABEL_REPEATED;
         if (field->type == PROTOBUF_C_TYPE_MESSAGE) {
-            /* A transaction's operations are logged from its command. */
+            /* Lists of messages are skipped.  They are a transaction's operations, which
+             * audit_line.c logs from the compiled command. */
             if (!repeated && *(void *const *)value != NULL)
                 audit_fields(line, method, *(void *const *)value);
         } else if (name != NULL && !repeated) {
             add_field(line, name, field, value);
         } else if (name != NULL &&
                    *(const size_t *)(const void *)(base + field->quantifier_offset)) {
-            add_field(line, name, field, *(void *const *)value); /* the first one */
+            /* Of a repeated field, only the first element is logged. */
+            add_field(line, name, field, *(void *const *)value);
         }
     }
 }
 
-/* ---- the request */
+/* ---- Decoding the request */
 
-/* A request that admission has refused is not decoded yet. */
+/* Adds the request's fields to its line in the audit log.  A request that was refused for its
+ * credential or by a rate limit has not been decoded yet, so it is decoded here. */
 static void describe(struct call *call, struct audit_line *line)
 {
     struct rpc *rpc = call->rpc;
@@ -359,7 +375,8 @@ void rpc_begin(struct call *call, const struct method *method)
     call->dialect = &etcd;
 }
 
-/* The limit applies to the message as gRPC would carry it, not to its JSON. */
+/* Decodes the next JSON message.  --max-request-size limits the message's size in protobuf, and not
+ * its longer JSON text, so that gRPC and JSON accept the same requests. */
 static void *decode_json(struct call *call, struct arena *arena, struct problem *problem)
 {
     void *message = message_read_json(arena, call->rpc->method->request, &call->rpc->json, problem);
@@ -382,16 +399,20 @@ void *rpc_decode(struct call *call, struct arena *arena, struct problem *problem
     return message_unpack(arena, rpc->method->request, bytes, problem);
 }
 
-/* ---- calls that require a leader.  Clients treat "no leader" as final, and end their watches.  So
- * a call waits until a running handover or election has finished. */
+/* ---- Calls that require a leader
+ *
+ * With the header `hasleader`, a client asks for an error if this node has no leader.  Clients
+ * treat that error as final, and end their watches.  So such a call first waits for an election or
+ * a leadership transfer that is in progress. */
 
 static bool requires_leader(const char *hasleader)
 {
     return hasleader != NULL && strcmp(hasleader, "true") == 0;
 }
 
-/* Clients open these two streams long before they use them, and expect to learn meanwhile that the
- * leader is lost. */
+/* Clients open Watch and LeaseKeepAlive streams long before they send a message on them.  With the
+ * header `hasleader`, they expect an error as soon as the leader is lost, even on an unused stream.
+ * So the handler must start without waiting for the first message. */
 bool etcd_starts_early(const struct h2_stream *stream)
 {
     const char *path = grpc_header(stream, ":path");
@@ -414,6 +435,8 @@ static void on_barrier_ended(struct call *call)
     on_election_awaited(call);
 }
 
+/* If an election may still be in progress, waits for it with a linearizable read, which completes
+ * once there is a leader.  Meanwhile rpc->state holds the request's own timeout. */
 static void await_election(struct call *call)
 {
     if (call->node.election_due_ms == 0) {
@@ -431,7 +454,7 @@ void rpc_handle(struct call *call)
     struct problem problem;
     rpc->needs_leader = requires_leader(http_request_header(
         call->http, rpc->grpc != NULL ? "hasleader" : "Grpc-Metadata-Hasleader"));
-    call->parameters.redirect = false; /* etcd's clients follow no redirects */
+    call->parameters.redirect = false; /* etcd's clients do not follow HTTP redirects. */
     if (rpc->grpc == NULL)
         rpc->json = http_request_body(call->http);
     if (kv_body_is_plain(call, &problem))
@@ -443,7 +466,8 @@ void rpc_handle(struct call *call)
     else if (rpc->arena.size > RPC_ARENA_SMALL && !rpc_reserve(call, rpc->arena.size))
         rpc_fail(call, error_of(ERR_OVERLOADED, NULL));
     else if (rpc->needs_leader && !call->is_anonymous && call_node(call)->leader == 0)
-        call_submit(call, OP_STATUS, await_election); /* a worker's copy may be old */
+        /* This thread's cached status may be outdated, so ask the node whether it has a leader. */
+        call_submit(call, OP_STATUS, await_election);
     else
         rpc->method->handle(call);
 }

@@ -1,8 +1,10 @@
-/* rpc.h - a call of etcd's API, whether it came by gRPC or through the JSON gateway.
+/* rpc.h - one call of etcd's API, whether it arrived by gRPC or through the JSON gateway (the same
+ * methods as HTTP POSTs under /v3).
  *
- * It is an ordinary `struct call`, which passes the same admission checks and submits the same
- * operations.  Its handler finds the decoded message in rpc->request.  It answers once with
- * rpc_reply, rpc_fail or call_fail*, or opens a stream (rpc_stream.h). */
+ * The call is an ordinary `struct call`, with a `struct rpc` in call->rpc.  So it passes the same
+ * checks as a REST request, and reaches the node in the same way.  A method's handler finds the
+ * decoded message in rpc->request.  The handler either answers once, with rpc_reply, rpc_fail or
+ * call_fail*, or opens a stream (rpc_stream.h). */
 #ifndef API_ETCD_RPC_H
 #define API_ETCD_RPC_H
 
@@ -21,73 +23,112 @@
 
 #include <src/api/etcd/etcd.pb-c.h>
 
-enum { RPC_ARENA_SMALL = 10 * 1024 }; /* a decoded request up to this size is not counted */
+/* A decoded request up to this size does not count against its client's share of memory. */
+enum { RPC_ARENA_SMALL = 10 * 1024 };
 
 struct method {
-    struct route route;  /* its path is gRPC's */
-    const char *gateway; /* its path after /v3 */
+    struct route route;  /* route.path is the gRPC path, such as "/etcdserverpb.KV/Put". */
+    const char *gateway; /* The path in the JSON gateway, without the leading "/v3". */
     const ProtobufCMessageDescriptor *request;
     void (*handle)(struct call *call);
 };
 
 struct rpc {
     const struct method *method;
-    struct method_counts *counts; /* its worker's; NULL: no such method */
-    struct h2_stream *grpc;       /* NULL: the gateway */
-    struct slice json;            /* the gateway: messages that are not read yet */
-    bool needs_leader;            /* the client would rather try another node than wait for one */
-    void *request;                /* NULL: a stream has started before its first message */
-    void *state;                  /* the handler's */
-    void (*clear_state)(void *state); /* frees what it owns, on any thread; or NULL */
-    bool applied;                     /* the call has changed keys: no error may say otherwise */
-    struct event *timer;              /* while rpc_defer is pending */
+    /* The metrics of the call's method.  NULL if the method is unknown, or if the call's end has
+     * already been counted. */
+    struct method_counts *counts;
+    /* The HTTP/2 stream of a gRPC call, or NULL for a call through the JSON gateway. */
+    struct h2_stream *grpc;
+    /* For a call through the JSON gateway, the part of the body that is not decoded yet. */
+    struct slice json;
+    /* True if the client sent the header `hasleader`.  The call then fails if this node has no
+     * leader, so that the client can try another node. */
+    bool needs_leader;
+    /* The first decoded message.  NULL if a stream was started before its first message arrived. */
+    void *request;
+    void *state; /* The handler's own state, usually allocated with rpc_state. */
+    /* If not NULL, this hook frees what `state` points to when the call is freed.  It may run on
+     * any thread. */
+    void (*clear_state)(void *state);
+    /* True if the call's write has changed keys.  Any later error is then reported as a timeout, so
+     * that the client does not conclude that the write was rejected. */
+    bool applied;
+    /* While rpc_defer is pending, this timer will call `deferred`.  Otherwise it is NULL. */
+    struct event *timer;
     void (*deferred)(struct call *call);
-    struct arena arena;                                            /* lives as long as the call */
-    size_t reserved;                                               /* by rpc_reserve */
-    void (*on_failure)(struct call *call, struct rpc_error error); /* replaces rpc_fail; or NULL */
-    struct range_read *read;                                       /* range_read.c's */
-    uint64_t measured_by_ms;   /* deadline for measuring all sorted ranges; 0: not begun */
-    struct rpc_stream *stream; /* rpc_stream.c's */
+    struct arena arena; /* Allocations from this arena are freed when the call ends. */
+    size_t reserved;    /* The bytes that the call has reserved with rpc_reserve. */
+    /* If not NULL, rpc_fail calls this hook instead of sending the error. */
+    void (*on_failure)(struct call *call, struct rpc_error error);
+    /* The key range that range_read.c is currently reading for this call. */
+    struct range_read *read;
+    /* The deadline for computing the response's size, if that needs sorting (range_read.c).  All
+     * ranges of a transaction share it.  It is 0 until the first range is read. */
+    uint64_t measured_by_ms;
+    struct rpc_stream *stream; /* The state of a streaming call, or NULL before stream_open. */
 };
 
-/* From now on, errors of the call are worded for etcd's clients.  `method` may be NULL. */
+/* Creates call->rpc.  From now on, the call's errors are sent in etcd's format.  `method` is NULL
+ * if the request names an unknown method. */
 void rpc_begin(struct call *call, const struct method *method);
-/* The route's handler for every method: decodes the request, then calls the method's handler. */
+/* The `handle` function in the route of every etcd method.  It decodes the request, and then calls
+ * the method's own handler. */
 void rpc_handle(struct call *call);
-/* The next message of the client.  NULL: none is complete, or else problem->err is not OK. */
+/* Decodes the client's next message into `arena`.  Returns NULL if the message is invalid, with the
+ * error in `problem`.  Also returns NULL, with problem->err OK, if no complete message has
+ * arrived. */
 void *rpc_decode(struct call *call, struct arena *arena, struct problem *problem);
 
-/* Allocates rpc->state, zeroed. */
+/* Allocates `size` zeroed bytes that live as long as the call, stores the pointer in rpc->state,
+ * and returns it. */
 void *rpc_state(struct call *call, size_t size);
-/* Counts memory for a response that is being gathered.  False: the client is over its share of the
- * limit; it is still counted. */
+/* Counts `bytes` against the client's share of the node's memory, until rpc_release or the end of
+ * the call.  Returns false if the client is now over its share.  The bytes are counted even
+ * then. */
 bool rpc_reserve(struct call *call, size_t bytes);
 void rpc_release(struct call *call, size_t bytes);
 
-/* Calls `next` in a later loop iteration, unless the call ends.  Operations may complete within
- * their submission, so a long series of them goes through here.  None may be in flight. */
+/* Calls `next` in a later iteration of the event loop, unless the client hangs up first.  call->op
+ * must not be in flight.
+ *
+ * The node may complete a read before call_submit_op returns.  So a handler that reads page after
+ * page would recurse and block the loop, unless it calls this function between the pages. */
 void rpc_defer(struct call *call, void (*next)(struct call *));
 
-/* True: the last operation failed, and the call has ended with its error.  A write also fails if it
- * has fewer than `n_results`, which only a broken leader can cause. */
+/* If the node has failed call->op, sends the error, which ends the call, and returns true.  A write
+ * with fewer than `n_results` results also counts as failed; only a faulty leader can cause
+ * that. */
 bool rpc_failed(struct call *call, uint32_t n_results);
 
-/* For a header that reports no result: the node's revision, or 0 while it is catching up. */
+/* Returns the revision for the header of a response that has not read or written keys.  That is the
+ * node's revision, or 0 while the node catches up after a restart, so that clients never see an
+ * outdated revision. */
 uint64_t rpc_revision(const struct node_status *status);
 Etcd__Header rpc_header(struct call *call, uint64_t revision);
+/* Returns the address of the `header` field of any response message.  The field must come first in
+ * the message, as it does in all of etcd's responses. */
 Etcd__Header **rpc_header_slot(void *response);
-/* Adds a missing header, with the revision that the last operation saw. */
+/* Sends `response` and ends the call.  If the response has no header, it gets a header with the
+ * revision of the call's write, or else the node's revision. */
 void rpc_reply(struct call *call, void *response);
-/* The same for a response of `size` bytes in protobuf.  False: memory is short; nothing is sent. */
+/* Sends the response that `encode` writes, which has `size` bytes in protobuf, and ends the call.
+ * Returns false if the node's output buffers have no room.  The call then stays open, and nothing
+ * has been sent. */
 bool rpc_reply_encoded(struct call *call, size_t size, encode_fn *encode, const void *arg);
-/* A `finish` that responds with the operation's error, or with nothing but a header. */
+/* A completion callback for call->op.  It sends the node's error, or on success a response that has
+ * only a header. */
 void rpc_reply_done(struct call *call);
-/* For the metrics; once for each call. */
+/* Records the call's status code and duration in the metrics.  Only the first use for a call has an
+ * effect. */
 void rpc_count_end(struct call *call, enum grpc_code code);
+/* Ends the call with this status.  For a stream, the end follows in a later loop iteration. */
 void rpc_fail(struct call *call, struct rpc_error error);
-/* etcd's error for ERR_UNAUTHENTICATED, which depends on what the request has presented. */
+/* Returns the error that etcd sends to an unauthenticated client.  It depends on whether the
+ * request had a client certificate, a token, or no credential at all. */
 struct rpc_error rpc_identity_error(const struct call *call);
-/* The error to send to the client.  If the write was `applied`: a timeout, meaning "unknown". */
+/* Returns the error that the client may see.  If the call has already changed keys, any error
+ * becomes a timeout, which etcd's clients treat as an unknown outcome. */
 struct rpc_error rpc_public_error(const struct call *call, struct rpc_error error);
 
 #endif

@@ -1,5 +1,12 @@
-/* rpc_stream.c - streaming etcd methods (Watch, LeaseKeepAlive, Snapshot, Observe) over gRPC or
- * the JSON gateway: backpressure, child calls for concurrent operations, and closing. */
+/* rpc_stream.c - carries the messages of a streaming call, such as Watch or LeaseKeepAlive, over
+ * gRPC or the JSON gateway.
+ *
+ * Each stream has one timer, which runs run_pending.  New input, room for output, a completed
+ * request to the node and an error all just start that timer.  So the handler never runs
+ * recursively, and the stream is never freed while the handler uses it.
+ *
+ * In the JSON gateway, all of the client's messages are in the request's body, and each response is
+ * one line of a chunked HTTP response. */
 #include "rpc_stream.h"
 
 #include "../http_worker.h"
@@ -28,27 +35,37 @@ enum {
     LEADERLESS_CHECK_MS = 200,
     MESSAGES_PER_ITERATION = 64,
     MEMORY_RETRY_MS = 20,
-    BODY_MAX = 4 * KEY_SIZE_MAX, /* in the gateway: a range fits.  Kept as long as the stream */
+    /* The limit on the body of a streaming request in the JSON gateway, which stays in memory as
+     * long as the stream.  It is enough for two keys of the maximum size in base64. */
+    BODY_MAX = 4 * KEY_SIZE_MAX,
 };
 
 struct rpc_stream {
     const struct stream_events *events;
     struct event *run_event;
-    bool woken;               /* the timer is set to zero */
-    struct http_stream *http; /* the gateway's; NULL once it is closed */
+    bool woken; /* True if `run_event` is scheduled for the next loop iteration. */
+    /* The HTTP response of a call through the JSON gateway.  NULL for gRPC, and after the client
+     * has disconnected. */
+    struct http_stream *http;
     bool http_is_behind;
-    bool in_line, comma; /* the gateway: the state of the JSON that was sent */
-    size_t wanted;       /* it waits for this much memory; 0: for none */
-    uint64_t wanted_ms;  /* since then; 0: something was sent after the last wait */
+    /* The state of the JSON output between two writes: whether the last line is unfinished, and
+     * whether the next value needs a comma before it. */
+    bool in_line, comma;
+    /* How many bytes of output buffer the stream is waiting for, or 0 if it is not waiting. */
+    size_t wanted;
+    /* The time at which the stream began to wait for memory.  The next write resets it to 0. */
+    uint64_t wanted_ms;
     struct call_list children;
-    struct arena input; /* the latest message */
+    struct arena input; /* Holds the message that stream_receive returned last. */
+    /* `first_taken` is true once stream_receive need not return rpc->request any more. */
     bool first_taken, input_ended;
-    unsigned received; /* in this iteration */
+    unsigned received; /* The number of messages received in this loop iteration. */
     bool closing;
     struct rpc_error error;
 };
 
-/* By a timer, so that sockets are polled between two iterations. */
+/* A timer with a zero timeout lets libevent poll the sockets before the handler runs again.  So a
+ * busy stream cannot starve other connections. */
 void stream_wake(struct call *call)
 {
     if (!call->rpc->stream->woken)
@@ -63,7 +80,7 @@ void stream_wake_after(struct call *call, unsigned ms)
         event_add(run_event, &(struct timeval){ ms / 1000, ms % 1000 * 1000 });
 }
 
-/* ---- children */
+/* ---- Child calls */
 
 struct call *stream_child(struct call *call, size_t ctx_size)
 {
@@ -93,7 +110,7 @@ void stream_end_child(struct call *call, struct call *child)
     cancel(child);
 }
 
-/* ---- messages */
+/* ---- Sending and receiving messages */
 
 bool stream_is_behind(const struct call *call)
 {
@@ -123,7 +140,8 @@ bool stream_fits(struct call *call, size_t size)
     return false;
 }
 
-/* Sends a complete line as a single chunk, because some clients rely on that. */
+/* Sends `out` to a client of the JSON gateway, and frees it.  The text goes out as one HTTP chunk,
+ * because some clients parse each chunk as one message. */
 static void write_json(struct call *call, struct json *out)
 {
     struct rpc_stream *stream = call->rpc->stream;
@@ -194,7 +212,8 @@ void stream_send(struct call *call, const void *message)
         rpc_fail(call, error_of(ERR_OVERLOADED, NULL));
 }
 
-/* Each message counts as a request. */
+/* Counts a message of the stream as one request against the client's rate limit.  Returns false if
+ * the client has exceeded that limit. */
 static bool is_within_limits(struct call *call)
 {
     struct admission *admission = call->worker->api->config.admission;
@@ -237,7 +256,7 @@ bool stream_input_ended(const struct call *call)
     return call->rpc->stream->input_ended;
 }
 
-/* ---- shutdown */
+/* ---- Closing */
 
 static void close_soon(struct call *call, struct rpc_error error)
 {
@@ -246,14 +265,16 @@ static void close_soon(struct call *call, struct rpc_error error)
         return;
     stream->closing = true;
     error = rpc_public_error(call, error);
-    /* Clients reopen a stream that was unavailable; any other error ends their watches for good. */
+    /* RESOURCE_EXHAUSTED is sent as UNAVAILABLE.  etcd's clients reopen a stream after UNAVAILABLE,
+     * but end their watches for good after any other error. */
     stream->error.code = error.code == GRPC_RESOURCE_EXHAUSTED ? GRPC_UNAVAILABLE : error.code;
     stream->error.text = arena_copy(&call->rpc->arena, slice_text(error.text));
     stream_wake(call);
 }
 
-/* The status 200 is sent already.  So that no client takes a unary response for complete, its body
- * is left unterminated. */
+/* Ends a response in the JSON gateway.  The HTTP status 200 has already been sent, so an error
+ * becomes a last line of JSON.  A client that expects a single response might overlook that line,
+ * so for such a client the chunked body is also left unterminated. */
 static void end_json(struct call *call)
 {
     struct rpc_stream *stream = call->rpc->stream;
@@ -297,8 +318,10 @@ static void stop(struct call *call)
     close_now(call);
 }
 
-/* ---- events */
+/* ---- Running the stream */
 
+/* Closes the stream if this node has no leader and an election is overdue.  Also schedules the next
+ * check. */
 static void check_leader(struct call *call)
 {
     const struct node_status *node = worker_node_status(call->worker);
@@ -310,6 +333,8 @@ static void check_leader(struct call *call)
         close_soon(call, error_of(ERR_NO_LEADER, NULL));
 }
 
+/* Polls for the output memory that the stream is waiting for.  Closes the stream if the wait has
+ * lasted longer than the request's timeout. */
 static void check_memory(struct call *call)
 {
     struct rpc_stream *stream = call->rpc->stream;
@@ -352,7 +377,7 @@ static void on_close(void *arg)
     close_soon(call, ETCD_CANCELLED);
 }
 
-/* False: the client is gone. */
+/* Begins the streaming response.  Returns false if the client has already disconnected. */
 static bool respond(struct call *call)
 {
     const struct http_stream_events events = { on_ready, on_close, call };

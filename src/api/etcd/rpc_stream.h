@@ -1,7 +1,10 @@
-/* rpc_stream.h - calls that exchange many messages.
+/* rpc_stream.h - streaming calls of etcd's API, which exchange many messages or send one large
+ * message in pieces.
  *
- * A stream's handler is called back only from the event loop, never from inside these functions.
- * It closes the stream with rpc_fail, also for ETCD_OK; the call stays valid until `closed`. */
+ * The handler opens a stream with a `ready` callback, in which it receives and sends messages.
+ * `ready` runs only from the event loop, and never from inside the functions below.  To close the
+ * stream, the handler calls rpc_fail, with ETCD_OK for a normal end.  The call stays valid until
+ * the `closed` callback has returned. */
 #ifndef API_ETCD_RPC_STREAM_H
 #define API_ETCD_RPC_STREAM_H
 
@@ -11,40 +14,58 @@
 #include <src/api/etcd/etcd.pb-c.h>
 
 struct stream_events {
-    /* The handler may receive and send.  Called after opening, after client activity, after
-     * stream_wake, and perhaps at other times.  Not while the client is behind. */
+    /* Lets the handler receive and send.  It runs after stream_open, after stream_wake, when the
+     * client has sent or read something, and possibly at other times.  It does not run while
+     * stream_is_behind returns true. */
     void (*ready)(struct call *call);
-    void (*closed)(struct call *call); /* or NULL.  Then the call and its children end */
-    bool may_pause;                    /* a client that does not read has no timeout */
-    bool is_unary;                     /* the client sees a unary call with one large response */
+    /* Runs just before the call and its child calls are freed.  May be NULL. */
+    void (*closed)(struct call *call);
+    /* If true, the client may stop reading for any length of time without being disconnected. */
+    bool may_pause;
+    /* True if the client expects a single response, which is only streamed because it is large. */
+    bool is_unary;
 };
 
-/* The call may end right away; `closed` is called then, too. */
+/* Turns the call into a stream.  If the node is stopping, the call ends before this function
+ * returns, and events->closed runs as usual. */
 void stream_open(struct call *call, const struct stream_events *events);
+/* Schedules the `ready` callback for the next iteration of the event loop. */
 void stream_wake(struct call *call);
-/* For a handler that polls: `ready` is called again after this time, unless a call is
- * scheduled already. */
+/* Schedules the `ready` callback after `ms` milliseconds, unless it is already scheduled.  This is
+ * for a handler that polls. */
 void stream_wake_after(struct call *call, unsigned ms);
 
-/* The next message, beginning with rpc->request; valid until the next call.  NULL: none for now. */
+/* Returns the client's next message, beginning with rpc->request.  The message is valid until this
+ * function is called again.  Returns NULL if no message can be taken now; `ready` runs again when
+ * that changes. */
 void *stream_receive(struct call *call);
-bool stream_input_ended(const struct call *call); /* and all of it was received */
+/* Returns true if the client has finished sending, and stream_receive has returned all of its
+ * messages. */
+bool stream_input_ended(const struct call *call);
+/* Sends one complete message.  Closes the stream with an error if there is no memory for it. */
 void stream_send(struct call *call, const void *message);
-bool stream_is_behind(const struct call *call); /* send no more than necessary until `ready` */
+/* Returns true if the client has too much unread output, or the stream is waiting for memory or
+ * closing.  The handler should then send as little as possible until `ready` runs again. */
+bool stream_is_behind(const struct call *call);
 
-/* Whether there is memory to send about this much.  If not, the stream is behind until there is, or
- * fails when the request's timeout has passed. */
+/* Returns true if the node has memory for about `size` more bytes of output.  Otherwise the `ready`
+ * callback is suspended until there is enough memory.  If that takes longer than the request's
+ * timeout, the stream fails. */
 bool stream_fits(struct call *call, size_t size);
-/* After stream_fits: sends the next piece of a message that has `message_size` bytes in protobuf.
- * No other message may be sent until it is complete. */
+/* Sends the next piece of a message, which `encode` writes.  `message_size` is the protobuf size of
+ * the whole message.  Check stream_fits first, and send no other message until this message is
+ * complete. */
 void stream_write(struct call *call, uint64_t message_size, encode_fn *encode, const void *arg);
-/* encode_open and encode_close for a message of a stream that is not unary. */
+/* Use these instead of encode_open and encode_close for the outermost message of a stream that has
+ * many responses.  In JSON they add the gateway's wrapper {"result": ...} and a line feed. */
 void stream_encode_open(struct encoder *encoder, const ProtobufCMessage *message);
 void stream_encode_close(struct encoder *encoder);
 
-/* A call without a request, for operations that run concurrently, with the stream's identity.  Its
- * `ctx` has this size. */
+/* Creates a child call, through which a stream can have several requests to the node in flight at
+ * once.  The child has the stream's credential, but no HTTP request.  child->ctx points to
+ * `ctx_size` zeroed bytes. */
 struct call *stream_child(struct call *call, size_t ctx_size);
-void stream_end_child(struct call *call, struct call *child); /* cancels its operation */
+/* Cancels the child's request to the node, if one is in flight, and frees the child. */
+void stream_end_child(struct call *call, struct call *child);
 
 #endif

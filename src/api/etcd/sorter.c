@@ -1,5 +1,7 @@
-/* sorter.c - keeps the first items of an order: appends until the buffer is full, then sorts and
- * truncates it. */
+/* sorter.c - selects the items that sort first, in a buffer of bounded size.
+ *
+ * New items are appended unsorted.  When the buffer is full, it is sorted and its second half is
+ * discarded.  From then on, an item that sorts after the last kept item is discarded at once. */
 #include "sorter.h"
 
 #include <holdfast/blob.h>
@@ -7,7 +9,9 @@
 #include <src/api/etcd/etcd.pb-c.h>
 #include <stdlib.h>
 
-enum { SURPLUS = 256 }; /* so that a small limit does not mean a sort for each item */
+/* The buffer is truncated when it holds twice the limit plus this many items.  Without the surplus,
+ * a limit of 1 would cause a sort for almost every item. */
+enum { SURPLUS = 256 };
 
 static int compare_numbers(uint64_t a, uint64_t b)
 {
@@ -45,7 +49,8 @@ static int compare(const void *a, const void *b, void *sorter)
     return sorter_compare(((struct sorter *)sorter)->request, a, b);
 }
 
-/* Keeps the first items, until they have `bytes` or reach the limit. */
+/* Sorts the buffer, and keeps only its first items: as many as it takes to reach `bytes` or
+ * sorter->limit, and at least one. */
 static void sort_and_truncate(struct sorter *sorter, size_t bytes)
 {
     struct kv_page unsorted = sorter->items;

@@ -1,7 +1,9 @@
-/* sorter.h - finds the first items of a range in the order of a RangeRequest, in bounded memory.
+/* sorter.h - sorts the keys of a range in the order that a RangeRequest asks for, in bounded
+ * memory.
  *
- * It is shown all items, in any order, and keeps the first ones that fit: a *batch*.  For the next
- * batch it is shown all items again. */
+ * The caller adds all items of the range, in any order.  The sorter keeps only those that sort
+ * first and fit into its memory, which form a *batch*.  To get the next batch, the caller scans the
+ * range again, and adds the items that sort after the previous batch to a new sorter. */
 #ifndef API_ETCD_SORTER_H
 #define API_ETCD_SORTER_H
 
@@ -10,22 +12,30 @@
 #include <src/api/etcd/etcd.pb-c.h>
 
 struct sorter {
-    /* set by the caller; the rest is zero at first */
+    /* The caller sets these three fields, and leaves the other fields zero. */
     const Etcd__RangeRequest *request;
-    uint64_t limit;   /* of items; not 0 */
-    size_t bytes_max; /* a batch has at least one item */
+    uint64_t limit;   /* The most items in the batch.  Must not be 0. */
+    size_t bytes_max; /* The most bytes in the batch, except that one item is always kept. */
 
-    struct kv_page items; /* after sorter_finish: the batch, in order.  The caller frees it */
+    /* The `n` items that are kept.  After sorter_finish they are in order.  The caller frees
+     * them. */
+    struct kv_page items;
     uint64_t n;
-    bool truncated; /* items that sort after `last_at` are dropped */
+    /* True once items have been discarded.  `last_at` is then the byte offset in `items` of the
+     * last item that was kept, and sorter_add ignores any item that sorts after that item. */
+    bool truncated;
     size_t last_at;
 };
 
-/* Items with equal fields are in the order of their keys. */
+/* Compares two items in the request's sort order, like strcmp.  Ties are broken by key, in
+ * ascending order. */
 int sorter_compare(const Etcd__RangeRequest *request, const struct kv_item *a,
                    const struct kv_item *b);
-void sorter_add(struct sorter *sorter, const struct kv_item *item); /* copies it */
-void sorter_shrink(struct sorter *sorter, size_t bytes_max);        /* at any time */
+/* Copies the item into the batch, unless the item is known to sort too late for it. */
+void sorter_add(struct sorter *sorter, const struct kv_item *item);
+/* Lowers the memory limit, and discards items that no longer fit.  May be called between two calls
+ * of sorter_add. */
+void sorter_shrink(struct sorter *sorter, size_t bytes_max);
 void sorter_finish(struct sorter *sorter);
 
 #endif

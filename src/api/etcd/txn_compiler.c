@@ -1,13 +1,19 @@
-/* txn_compiler.c - compiles etcd's Put, DeleteRange and Txn into a flat list of operations (a
- * program), and builds the response from its results.  A transaction, nested or not, becomes
+/* txn_compiler.c - compiles etcd's Put, DeleteRange and Txn into a *program*, the flat list of
+ * operations that the state machine executes.  It also builds the response from the program's
+ * results.
  *
- *     guard ...        one for each comparison; skips to `failure` unless it holds
- *     success ...
- *     skip             over `failure`
- *     failure ...
+ * A transaction, nested or not, becomes:
  *
- * and `prev_kv` becomes a read before the write.  Reads are deferrable: unless the result is one
- * small key, the state machine only names a view, and the response is read from there. */
+ *     guard ...      one for each comparison; if it fails, skips to `failure`
+ *     success ...    the operations of the success branch
+ *     skip           jumps over `failure`
+ *     failure ...    the operations of the failure branch
+ *
+ * A write with `prev_kv` becomes a read followed by the write.
+ *
+ * The state machine returns the result of a read only if it is one small key.  For any other read
+ * it returns the position in the history at which the read ran, and range_read.c reads the keys at
+ * that position while the response is sent. */
 #include "txn_compiler.h"
 
 #include "message.h"
@@ -31,7 +37,7 @@
             return error_;                                                                         \
     } while (0)
 
-/* ---- compiling */
+/* ---- Compiling single requests */
 
 static void emit(struct program *program, struct kv_op op)
 {
@@ -98,7 +104,8 @@ static struct rpc_error compile_range(struct program *program, const Etcd__Range
 
 static struct rpc_error compile_guard(struct program *program, const Etcd__Compare *c)
 {
-    /* All three in the order of the enums of Compare. */
+    /* The enums of etcd's Compare message index these arrays: c->result indexes `relations`, and
+     * c->target indexes `aspects` and `numbers`. */
     const enum kv_relation relations[] = { RELATION_EQ, RELATION_GT, RELATION_LT, RELATION_NE };
     const enum kv_aspect aspects[] = { ASPECT_VERSION, ASPECT_CREATE_REVISION, ASPECT_REVISION,
                                        ASPECT_VALUE, ASPECT_LEASE };
@@ -115,16 +122,18 @@ static struct rpc_error compile_guard(struct program *program, const Etcd__Compa
     return op.value.size > VALUE_SIZE_MAX ? ETCD_TOO_LARGE : ETCD_OK;
 }
 
-/* ---- In etcd a key changes at most once in a revision.  So no two requests of a branch may put
- * the same key, or put and delete it.  A nested transaction is one request: its branches never
- * meet. */
+/* ---- Finding keys that are written twice
+ *
+ * etcd changes a key at most once in a revision.  So two requests of one branch must not both put a
+ * key, and one must not put a key that another deletes.  A nested transaction counts as one
+ * request, so its two branches may write the same key: only one of them runs. */
 
 struct write {
     const struct kv_op *op;
-    size_t request; /* its index in the branch */
+    size_t request; /* The index, within the branch, of the request that `op` was compiled from. */
 };
 
-/* By first key; deletes before puts. */
+/* Orders writes by their first key, for qsort.  For equal keys, deletes come before puts. */
 static int by_key(const void *a, const void *b)
 {
     const struct kv_op *x = ((const struct write *)a)->op, *y = ((const struct write *)b)->op;
@@ -138,7 +147,8 @@ static bool covers(const struct write *write, struct slice key)
                                            : slice_equal(write->op->key, key);
 }
 
-/* `write` begins at or after `other`.  True: it covers all later keys that `other` covers. */
+/* Returns true if `write` extends at least as far toward higher keys as `other`, which may be NULL.
+ * `write` must not begin before `other`. */
 static bool supersedes(const struct write *write, const struct write *other)
 {
     const struct kv_op *op = write->op;
@@ -149,9 +159,13 @@ static bool supersedes(const struct write *write, const struct write *other)
     return op->end.size == 0 || !covers(other, op->end);
 }
 
+/* Returns true if a put's key is also written by a different request.  The function visits the
+ * writes in key order, and compares each put with the earlier write that extends furthest. */
 static bool writes_twice(struct write *writes, size_t n)
 {
-    const struct write *furthest[2] = { NULL, NULL }; /* so far, of two different requests */
+    /* furthest[0] is the earlier write that extends furthest.  It cannot conflict with its own
+     * request, so furthest[1] is the furthest write of any other request. */
+    const struct write *furthest[2] = { NULL, NULL };
     qsort(writes, n, sizeof *writes, by_key);
     for (const struct write *write = writes; write < writes + n; write++) {
         bool is_own = furthest[0] != NULL && furthest[0]->request == write->request;
@@ -168,8 +182,8 @@ static bool writes_twice(struct write *writes, size_t n)
     return false;
 }
 
-/* `ends`: for each request of the branch that begins at `first`, the index after its last
- * operation. */
+/* Returns true if the branch that was just compiled writes a key twice.  The branch's operations
+ * begin at index `first`.  ends[i] is the index after the last operation of its request `i`. */
 static bool branch_writes_twice(const struct program *program, size_t first, const size_t *ends)
 {
     struct write *writes = memory_new_array(1 + program->n_ops - first, sizeof *writes);
@@ -184,7 +198,7 @@ static bool branch_writes_twice(const struct program *program, size_t first, con
     return twice;
 }
 
-/* ---- transactions */
+/* ---- Compiling transactions */
 
 #define TOO_MANY_OPS ETCD_ERROR(INVALID_ARGUMENT, "too many operations in txn request")
 
@@ -204,6 +218,7 @@ static struct rpc_error compile_branch(struct program *program, Etcd__RequestOp 
     return ETCD_OK;
 }
 
+/* Makes the guard or skip at index `from` jump to the next operation that will be emitted. */
 static void skip_to_here(struct program *program, size_t from)
 {
     program->ops[from].skip = (uint16_t)(program->n_ops - from - 1);
@@ -236,7 +251,8 @@ static struct rpc_error compile(struct program *program, const Etcd__RequestOp *
         return compile_delete(program, request->request_delete_range);
     if (request->request_txn != NULL)
         return compile_txn(program, request->request_txn);
-    return ETCD_ERROR(INVALID_ARGUMENT, "key not found"); /* as in etcd */
+    /* The request is empty.  etcd reports that with this misleading text, so Holdfast does too. */
+    return ETCD_ERROR(INVALID_ARGUMENT, "key not found");
 }
 
 struct rpc_error txn_compile(struct program *program, const Etcd__RequestOp *request)
@@ -249,14 +265,17 @@ struct rpc_error txn_compile(struct program *program, const Etcd__RequestOp *req
     return ETCD_OK;
 }
 
-/* ---- responding: the same walk over the request, along the branches that were taken */
+/* ---- Building the response.  These functions walk over the request in the same order as the
+ * compiler, but enter only the branches that were taken. */
 
 struct cursor {
     struct call *call;
     const struct kv_op *ops;
     const struct kv_result *results;
-    size_t next;       /* index in both */
-    uint64_t revision; /* as the next operation sees it */
+    size_t next; /* The index of the next operation in `ops`, and of its result in `results`. */
+    /* The revision for the header of a nested response.  As in etcd, it is the revision before the
+     * transaction until an operation has changed a key, and `final_revision` from then on. */
+    uint64_t revision;
     uint64_t final_revision;
 };
 
@@ -272,7 +291,8 @@ static const struct kv_result *next_result(struct cursor *at)
     return &at->results[at->next++];
 }
 
-/* Adds a message to a ResponseOp.  Without a ResponseOp, the message is the whole response. */
+/* Adds `message` to the response, in the field `field` of the ResponseOp `parent`.  If `parent` is
+ * NULL, `message` becomes the outermost message instead. */
 static struct response_part *add_message(struct cursor *at, struct response_part *parent,
                                          const char *field, void *message)
 {
@@ -282,7 +302,8 @@ static struct response_part *add_message(struct cursor *at, struct response_part
     return response_add(at->call, parent, field, message);
 }
 
-/* `request` is NULL for `prev_kv`. */
+/* Attaches the keys of the next operation, which is a read, to `field` of `part`.  `request` has
+ * the filters, order and limit.  It is NULL for the read behind `prev_kv`, which has none. */
 static void add_read(struct cursor *at, struct response_part *part, const char *field,
                      const Etcd__RangeRequest *request)
 {

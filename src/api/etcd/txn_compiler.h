@@ -1,5 +1,5 @@
-/* txn_compiler.h - etcd's transactions as flat lists of operations (programs, see
- * command_program.h). */
+/* txn_compiler.h - translates etcd's Put, DeleteRange and Txn into a *program*, the flat list of
+ * operations (struct kv_op in command_program.h) that the state machine executes atomically. */
 #ifndef API_ETCD_TXN_COMPILER_H
 #define API_ETCD_TXN_COMPILER_H
 
@@ -15,15 +15,18 @@ struct program {
     struct arena *arena;
     struct kv_op *ops;
     size_t n_ops;
-    bool has_serializable; /* one of its ranges is */
-    bool needs_latest;     /* has a linearizable range or a write */
-    bool writes_twice;     /* to one key, which etcd refuses */
+    bool has_serializable; /* True if a Range in the request is marked `serializable`. */
+    /* True if the program has a write or a linearizable Range, so it must see the latest state. */
+    bool needs_latest;
+    bool writes_twice; /* True if the request may change one key twice, which etcd refuses. */
 };
 
-/* Fills a program that has only its arena.  It borrows from the request. */
+/* Compiles `request` into `program`, of which the caller has set only `arena`.  The operations
+ * point into the request.  Returns ETCD_OK, or the error to send for an invalid request. */
 struct rpc_error txn_compile(struct program *program, const Etcd__RequestOp *request);
-/* Responds from the result in call->op, which has one item for each operation.  The program and the
- * request live as long as the call. */
+/* Sends the response after the node has executed the program, and ends the call.  The result in
+ * call->op must have one entry for each operation.  `program` and `request` must stay valid until
+ * the call ends. */
 void txn_respond(struct call *call, const struct program *program, const Etcd__RequestOp *request);
 
 #endif

@@ -1,5 +1,8 @@
-/* collect_metrics.c - collects what /stats and /metrics report: from the node, then from thread to
- * thread, since each reads its own counters. */
+/* collect_metrics.c - gathers the numbers that GET /stats and GET /metrics report.
+ *
+ * The call first gets the node's own statistics.  The HTTP workers keep their counters without
+ * locks, so only a worker's own thread may read them.  The call therefore visits each worker's
+ * thread in turn, and returns to the main loop between two visits. */
 #include "../call.h"
 #include "../http_worker.h"
 #include "metrics.h"
@@ -95,7 +98,8 @@ static void visit_main(struct call *call)
     }
 }
 
-/* On the leader the op includes each member's progress; other nodes do not know it. */
+/* Stores the node's status.  Only the leader knows each member's replication progress, so on the
+ * leader this function requests that progress too (OP_INFO), and runs a second time. */
 static void on_node_status(struct call *call)
 {
     struct collected *collected = call->ctx;

@@ -1,5 +1,12 @@
-/* health.c - health probes: loop liveness, node readiness and cluster availability.  All of them
- * report the node's obstacles (obstacle.h), and differ only in their form and in what they skip. */
+/* health.c - the health probes for load balancers and orchestrators:
+ *
+ *     /livez     the node's event loop responds
+ *     /readyz    this node can serve clients, judged without contacting other nodes
+ *     /health    a linearizable read succeeds, and the node has space for writes
+ *     /leader    this node is the leader
+ *
+ * /readyz and /health both report the node's *obstacles*, its current reasons for not serving
+ * clients (obstacle.h).  They differ in their format, and in which obstacles they ignore. */
 #include "health.h"
 
 #include "../call.h"
@@ -19,27 +26,32 @@
 #include <stdio.h>
 #include <string.h>
 
-/* As in etcd, an unknown name is no error: a probe may be written for another version. */
+/* Returns true if the query has `exclude=NAME` for this check or alarm.  As in etcd, unknown names
+ * in the query are ignored, because the probe may have been written for another version. */
 static bool is_excluded(const struct call *call, const char *name)
 {
     return name != NULL && http_request_query_has(call->http, "exclude", name);
 }
 
-/* ---- /health: a real linearizable read, and this node's known faults */
+/* ---- /health, which performs a linearizable read and reports this node's known faults */
 
 struct fault {
-    const char *code, *why; /* NULL: none */
+    /* The fault's stable name and its explanation.  Both are NULL if the node is healthy. */
+    const char *code, *why;
 };
 
-/* `exclude` takes the names of etcd's alarms. */
+/* Returns true if this reason for not serving clients makes /health fail.  It does not if it is
+ * normal for the node, as on a witness, or if the query excludes etcd's alarm for it.  With
+ * `serializable`, /health also tolerates a node that only waits for other members. */
 static bool fails_health(const struct call *call, const struct obstacle *obstacle)
 {
     return !obstacle->is_permanent && !is_excluded(call, obstacle->etcd_alarm) &&
            !(obstacle->is_waiting && call->parameters.serializable);
 }
 
-/* An obstacle explains a failed read better than the read's error does.  A node that has no space
- * for new data can serve, but is not healthy. */
+/* Returns why the node is unhealthy.  A reason from the node's status, such as a missing leader,
+ * takes precedence over the error of the test read, because it explains more.  A node without space
+ * for new data still serves reads, but counts as unhealthy. */
 static struct fault find_fault(const struct call *call)
 {
     const struct node_status *status = &call->node;
@@ -64,7 +76,8 @@ static void health_done(struct call *call)
     struct json out;
     json_init_object(&out);
     json_bool(&out, "healthy", why == NULL);
-    json_text(&out, "health", why == NULL ? "true" : "false"); /* for etcd's clients */
+    /* etcd's clients read this member, which is a string. */
+    json_text(&out, "health", why == NULL ? "true" : "false");
     if (why != NULL) {
         json_text(&out, "code", fault.code);
         json_text(&out, "why", why);
@@ -85,9 +98,9 @@ void health_get(struct call *call)
     call_submit(call, is_local ? OP_STATUS : OP_BARRIER, health_done);
 }
 
-/* ---- /livez and /readyz: local checks only */
+/* ---- /livez and /readyz, which contact no other node */
 
-enum { LINE_BYTES_MAX = 40 }; /* of a line with an obstacle's label */
+enum { LINE_BYTES_MAX = 40 }; /* Enough for one line of /readyz, such as "[-]leader unknown". */
 
 static void add_line(char *text, size_t size, bool good, const char *what)
 {
@@ -95,7 +108,8 @@ static void add_line(char *text, size_t size, bool good, const char *what)
     snprintf(text + used, size - used, "[%c]%s\n", good ? '+' : '-', what);
 }
 
-/* With every line, or only with those that matter. */
+/* Answers a probe with `lines`, which has one line for each check.  A successful probe gets only
+ * "ok", unless its query has `verbose`. */
 static void reply_lines(struct call *call, bool good, const char *lines)
 {
     if (!call->parameters.verbose && good)
@@ -110,11 +124,14 @@ static void livez_done(struct call *call)
 
 void health_livez(struct call *call)
 {
-    call_submit(call, OP_STATUS, livez_done); /* which the node's loop completes */
+    /* Only the node's event loop can complete this request, so a reply proves that the loop is
+     * running. */
+    call_submit(call, OP_STATUS, livez_done);
 }
 
-/* Adds a line for each obstacle of this part, or one that says that the part has no obstacle.
- * `exclude` takes the names of etcd's checks.  False: the part fails the probe. */
+/* Appends the lines of /readyz for one part of the node, such as its disk: a line for each problem,
+ * or a single "ok" line.  A problem is skipped if the query excludes etcd's check for it.  Returns
+ * false if a problem remains. */
 static bool add_part(const struct call *call, enum node_part part, char *lines, size_t size)
 {
     static const char *const fine[NODE_PARTS] = { [PART_LEADER] = "leader ok",
@@ -152,7 +169,7 @@ void health_readyz(struct call *call)
     call_submit(call, OP_STATUS, readyz_done);
 }
 
-/* ---- /livez/CHECK and /readyz/CHECK: one of etcd's checks */
+/* ---- /livez/CHECK and /readyz/CHECK, which run a single one of etcd's checks */
 
 enum check { LIVE, LOCAL_READ, READ, DATA, VOTER, CHECKS };
 static const char *const check_paths[CHECKS] = { "/livez/serializable_read",
@@ -174,7 +191,8 @@ static const char *check_name(enum check check)
     return strrchr(check_paths[check], '/') + 1;
 }
 
-/* NULL: it passes.  LIVE always does, since a restart would not end a catch-up. */
+/* Returns why the check fails, or NULL if it passes.  The check under /livez always passes: a
+ * failure would get the node restarted, which does not help a node that is still catching up. */
 static const char *why_failed(const struct call *call, enum check check)
 {
     const struct obstacles *obstacles = &call->node.obstacles;
@@ -213,7 +231,7 @@ void health_check(struct call *call)
     call_submit(call, check_of(call) == READ ? OP_BARRIER : OP_STATUS, check_done);
 }
 
-/* ---- /leader: for load balancers, which look at the status alone */
+/* ---- /leader, for load balancers that look only at the HTTP status */
 
 static void leader_done(struct call *call)
 {

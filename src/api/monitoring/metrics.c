@@ -1,11 +1,13 @@
-/* metrics.c - the table of counters, gauges and histograms.  A row names a value for /stats and
- * for /metrics, and gives its offset in struct collected. */
+/* metrics.c - the tables of counters, gauges and histograms.  Each row gives one number its names
+ * in GET /stats and GET /metrics, and says where struct collected holds the number. */
 #include "metrics.h"
 
 #include <holdfast/raft.h>
 
 #include <sys/param.h>
 
+/* The arguments are the fields of struct metric.  `member` is the field of struct collected that
+ * holds the value. */
 #define ROW(section, name, metric, kind, unit, member, help)                                       \
     { section, name, metric, help, METRIC_##kind, UNIT_##unit, offsetof(struct collected, member) }
 #define ETCD_ROW(...) ROW(NULL, NULL, __VA_ARGS__)
@@ -239,8 +241,9 @@ const void *metric_value(const struct metric *metric, const struct collected *co
     return (const char *)collected + metric->at;
 }
 
-/* ---- our numbers under etcd's names, for the alerts and dashboards that were written for etcd.
- * This is all that etcd's mixin uses, except the series with labels, which prometheus.c writes. */
+/* ---- Holdfast's numbers under etcd's names, so that alerts and dashboards for etcd keep working.
+ * The table has every series that etcd's standard dashboard and alerts (its "mixin") use, except
+ * the series with labels, which prometheus.c writes. */
 
 const struct metric etcd_metrics_table[] = {
     ETCD_ROW("server_has_leader", GAUGE, ONE, etcd.has_leader, "As holdfast_has_leader."),

@@ -1,6 +1,8 @@
-/* metrics.h - what a node counts, in one table that /stats and /metrics are made from.
+/* metrics.h - the table of a node's metrics, from which both GET /stats (JSON) and GET /metrics
+ * (Prometheus) are generated.
  *
- * To add a number: gather it, and add a row to metrics.c; describe it in holdfast-metrics(7). */
+ * To add a metric, make its value part of struct collected, add a row to the table in metrics.c,
+ * and describe it in man/holdfast-metrics.7. */
 #ifndef API_METRICS_H
 #define API_METRICS_H
 
@@ -15,12 +17,15 @@
 #include <holdfast/peer.h>
 #include <holdfast/trace.h>
 
-/* Everything that one request for statistics gathers, from the node and from all threads. */
+/* All numbers for one response to /stats or /metrics, gathered from the node and from every HTTP
+ * worker. */
 struct collected {
     struct node_status status;
     struct node_stats node;
     struct node_cluster cluster;
-    struct leader_view view; /* if `has_progress` */
+    /* The leader's record of each member's replication progress.  It is valid only if
+     * `has_progress` is set. */
+    struct leader_view view;
     bool has_progress;
     struct network_stats network;
     uint64_t loop_cpu_us;
@@ -32,24 +37,31 @@ struct collected {
     struct http_stats http;
     uint64_t errors[ERR_COUNT], rate_limited, certificate_expiry_s, log_lines_dropped;
     struct tracer_stats tracer;
-    struct { /* of etcd_metrics_derive */
+    struct { /* etcd_metrics_derive computes these values from `status`. */
         uint64_t has_leader, is_leader, is_learner, quota_bytes;
     } etcd;
-    /* of collect_metrics.c */
+    /* collect_metrics.c uses these two fields while it visits the workers. */
     unsigned next_worker;
     void (*finish)(struct call *call);
 };
 
 enum metric_kind { METRIC_COUNTER, METRIC_GAUGE, METRIC_HISTOGRAM };
-enum metric_unit { UNIT_ONE, UNIT_MS, UNIT_US }; /* times are seconds in /metrics */
+/* The unit of the stored value.  UNIT_ONE is a plain number, and /metrics converts the other two to
+ * seconds. */
+enum metric_unit { UNIT_ONE, UNIT_MS, UNIT_US };
 
 struct metric {
-    const char *section, *name; /* in /stats; NULL: only in /metrics */
-    const char *metric;         /* in /metrics, after "holdfast_"; NULL: only in /stats */
+    /* The JSON object and the member that hold the value in /stats, or NULL if /stats omits it. */
+    const char *section, *name;
+    /* The name in /metrics without its prefix, such as "holdfast_", or NULL if /metrics omits the
+     * value. */
+    const char *metric;
     const char *help;
     enum metric_kind kind;
     enum metric_unit unit;
-    size_t at; /* in struct collected: a uint64_t or a struct histogram */
+    /* The value's offset in struct collected.  The value is a struct histogram for
+     * METRIC_HISTOGRAM, and otherwise a uint64_t. */
+    size_t at;
 };
 
 extern const struct metric metrics_table[];
@@ -57,13 +69,13 @@ extern const size_t metrics_n;
 extern const char *const route_class_names[ROUTE_CLASSES];
 const void *metric_value(const struct metric *metric, const struct collected *collected);
 
-/* Rows for /metrics whose names follow "etcd_". */
+/* The metrics that /metrics also exports under etcd's names, with the prefix "etcd_". */
 extern const struct metric etcd_metrics_table[];
 extern const size_t etcd_metrics_n;
 void etcd_metrics_derive(struct collected *collected);
 
-/* collect_metrics.c: fills a struct collected, which becomes call->ctx, then calls `finish`.
- */
+/* Gathers all numbers into a new struct collected, stores that in call->ctx, and then calls
+ * `finish` on the call's thread. */
 void metrics_collect(struct call *call, void (*finish)(struct call *call));
 
 #endif

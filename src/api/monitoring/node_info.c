@@ -1,4 +1,8 @@
-/* node_info.c - information about this node: /status with its alarms, /version, and the routes. */
+/* node_info.c - the routes that describe this node: GET /status, GET /version, and GET /, which
+ * lists all routes.  The file also defines the node's alarms.
+ *
+ * /status contacts no other node, so it works without a quorum.  `holdfast doctor` bases its
+ * diagnosis on that response. */
 #include "node_info.h"
 
 #include "../call.h"
@@ -92,7 +96,7 @@ void info_write_leader(struct json *out, const struct call *call, const struct n
     info_member_text(out, "leader_url", url);
 }
 
-/* ---- certificates */
+/* ---- Certificates */
 
 int64_t info_certificate_expiry(const struct api *api)
 {
@@ -101,7 +105,8 @@ int64_t info_certificate_expiry(const struct api *api)
     return clients == 0 || (peers != 0 && peers < clients) ? peers : clients;
 }
 
-/* Until the first certificate expires, then negative.  INT64_MAX without certificates. */
+/* Returns the whole days until the earliest of this node's certificates expires.  The result is
+ * negative once that certificate has expired, and INT64_MAX if the node has no certificate. */
 static int64_t days_left(const struct api *api, uint64_t wall_ms)
 {
     int64_t first = info_certificate_expiry(api), left = first - (int64_t)(wall_ms / 1000);
@@ -127,7 +132,8 @@ static void write_tls(struct json *out, const struct api *api, uint64_t wall_ms)
     json_close(out, '}');
 }
 
-/* ---- alarms.  An alarm has no state of its own, so it ends with its cause. */
+/* ---- Alarms.  They are computed from the node's current status, so an alarm ends as soon as its
+ * cause does. */
 
 void alarms_of(const struct api *api, const struct node_status *status, struct alarm out[ALARMS])
 {
@@ -155,7 +161,7 @@ void alarms_of(const struct api *api, const struct node_status *status, struct a
     memcpy(out, all, sizeof all);
 }
 
-/* ---- /status */
+/* ---- GET /status */
 
 static void write_obstacles(struct json *out, const struct obstacles *obstacles)
 {
@@ -191,7 +197,8 @@ static void write_limits_reached(struct json *out)
     json_close(out, ']');
 }
 
-/* The members that a new cluster is still waiting for. */
+/* Lists the members that a new cluster is still waiting for, which are the members that this node
+ * has not heard from recently. */
 static void write_waiting(struct json *out, const struct node_cluster *cluster)
 {
     json_open(out, "waiting_for", '[');
@@ -201,8 +208,10 @@ static void write_waiting(struct json *out, const struct node_cluster *cluster)
     json_close(out, ']');
 }
 
-/* Whether a large message is arriving, the members that this node cannot connect to or send
- * large packets to, and a second cluster. */
+/* Writes the state of this node's links to other nodes.  "receiving" is true while a large message
+ * is arriving.  "unreachable" lists the members that this node cannot connect to, and
+ * "narrow_links" those that only small packets reach.  A last member gives the address of a second
+ * cluster that claims this cluster's nodes, if there is one. */
 static void write_links(struct json *out, const struct node_cluster *cluster)
 {
     bool receiving = false;
@@ -264,7 +273,7 @@ static void write_log(struct json *out, const struct node_status *status,
     json_close(out, ']');
 }
 
-/* The progress of a snapshot fetch. */
+/* Writes how far this node is in downloading a snapshot, or null if it is not downloading one. */
 static void write_fetch(struct json *out, const struct node_status *status)
 {
     if (!status->fetching) {
@@ -336,7 +345,9 @@ static void write_space(struct json *out, const struct node_status *status)
     json_close(out, '}');
 }
 
-/* Looks at the disk each time, because the operator moves these folders away. */
+/* Reports the old data that this node has saved in separate folders before a snapshot replaced it.
+ * The disk is checked on every request, because the operator may remove those folders at any
+ * time. */
 static void write_set_aside(struct json *out, const char *path)
 {
     unsigned states = path != NULL ? set_aside_states(path) : 0;
@@ -354,7 +365,8 @@ static void write_set_aside(struct json *out, const char *path)
     free(absolute);
 }
 
-/* Whether a node may fail now. */
+/* Writes what an operator needs to judge whether the cluster can lose a node now: whether a witness
+ * is standing in for a missing node, and which members could take over as leader. */
 static void write_redundancy(struct json *out, const struct node_status *status,
                              const struct node_cluster *cluster)
 {
@@ -438,8 +450,10 @@ static void status_done(struct call *call)
     call_reply_object(call, 200, &out);
 }
 
-/* The digest confirms guesses of any part of the state, so it needs the permission to read all of
- * it.  Admission has verified the identity; a denied operation still returns the status. */
+/* The status includes a hash of the whole state ("digest"), with which a client could test guesses
+ * about keys that it may not read.  So the hash needs the permission for backups.  Without that
+ * permission the node denies the request but still fills in the status, and status_done omits only
+ * the hash. */
 void info_status(struct call *call)
 {
     if (call->op.credential.kind == CREDENTIAL_TOKEN ||
@@ -450,7 +464,7 @@ void info_status(struct call *call)
     call_read_members(call, OP_STATUS, status_done);
 }
 
-/* ---- /version and / */
+/* ---- GET /version and GET / */
 
 void info_version(struct call *call)
 {

@@ -1,8 +1,10 @@
-/* prometheus.c - GET /metrics: the text format of Prometheus, version 0.0.4.
+/* prometheus.c - GET /metrics, which sends the node's metrics in the text format of Prometheus,
+ * version 0.0.4.  Series without labels come mostly from the tables in metrics.c, and this file
+ * writes the others.
  *
- * Every series exists from the first scrape, at 0 if nothing has happened, so that rates and alerts
- * see the first event; only etcd's rarer methods appear with their first call.  Leader-only values
- * are 0 on other nodes. */
+ * Every series exists from the first scrape, even while it is 0, so that rates and alerts notice
+ * the first event.  The exception is etcd's rarely used methods, which appear after their first
+ * call.  Values that only the leader knows are 0 or NaN on other nodes. */
 #include "prometheus.h"
 
 #include "../call.h"
@@ -33,14 +35,15 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-/* ---- families */
+/* ---- Writing the text format */
 
 static void begin(FILE *out, const char *name, const char *type, const char *help)
 {
     fprintf(out, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, type);
 }
 
-/* Label values: names of members may hold any character. */
+/* Writes the value of a label, with quotes and backslashes escaped.  Node names appear in labels,
+ * and may contain such characters. */
 static void put_label(FILE *out, const char *text)
 {
     for (; *text != '\0'; text++) {
@@ -55,13 +58,15 @@ static double scale_of(enum metric_unit unit)
     return unit == UNIT_US ? 1e-6 : unit == UNIT_MS ? 1e-3 : 1;
 }
 
-/* Upper bounds of the buckets: microseconds, or a plain number. */
+/* The upper bounds of the histogram buckets: `bounds_us` for durations in microseconds, and
+ * `bounds_one` for counts. */
 static const uint64_t bounds_us[] = { 100,    250,    500,     1000,    2500,
                                       5000,   10000,  25000,   50000,   100000,
                                       250000, 500000, 1000000, 2500000, 10000000 };
 static const uint64_t bounds_one[] = { 1, 2, 5, 10, 20, 50, 100, 200, 500, 1000 };
 
-/* `label` is `name="value",` or "". */
+/* Writes the bucket, sum and count lines of one histogram.  `label` is "" or has labels with a
+ * trailing comma, such as `kind="read",`. */
 static void put_histogram(FILE *out, const char *name, const char *label, enum metric_unit unit,
                           const struct histogram *h)
 {
@@ -73,7 +78,8 @@ static void put_histogram(FILE *out, const char *name, const char *label, enum m
         fprintf(out, "%s_bucket{%sle=\"%g\"} %" PRIu64 "\n", name, label,
                 (double)bounds[i] * scale_of(unit), histogram_count_up_to(h, bounds[i]));
     fprintf(out, "%s_bucket{%sle=\"+Inf\"} %" PRIu64 "\n", name, label, h->count);
-    if (label_size > 0) /* without the comma */
+    /* No label follows in these two lines, so leave out the trailing comma of `label`. */
+    if (label_size > 0)
         fprintf(out, "%s_sum{%.*s} %.9g\n%s_count{%.*s} %" PRIu64 "\n", name, label_size - 1, label,
                 (double)h->total * scale_of(unit), name, label_size - 1, label, h->count);
     else
@@ -103,7 +109,7 @@ static void put_table(FILE *out, const char *prefix, const struct metric *table,
     }
 }
 
-/* ---- requests */
+/* ---- Requests */
 
 static void put_requests(FILE *out, const struct api *api, const struct collected *collected)
 {
@@ -139,7 +145,7 @@ static void put_requests(FILE *out, const struct api *api, const struct collecte
     }
 }
 
-/* ---- the node and its cluster */
+/* ---- The node and its cluster */
 
 static void put_messages(FILE *out, const struct node_stats *stats)
 {
@@ -208,7 +214,8 @@ static void put_limits(FILE *out)
     }
 }
 
-/* How far a member is behind the leader; 0 if that is not known. */
+/* Returns how many of the leader's log entries the member has not acknowledged.  Returns 0 if this
+ * node is not the leader. */
 static uint64_t member_lag(const struct collected *collected, raft_id id)
 {
     const struct leader_view *info = &collected->view;
@@ -305,7 +312,8 @@ static const char *type_of_method(const char *service, const char *method)
     return streams ? "server_stream" : "unary";
 }
 
-/* Ends with a comma; "" if the method is not reported. */
+/* Writes the labels of the gRPC method `name` to `out`, with a trailing comma.  Writes "" for a
+ * method that is left out of the metrics, because it is rarely used and has not been called yet. */
 static void label_method(char *out, size_t size, const char *name, uint64_t started)
 {
     const char *method = strchr(name, '/') + 1;
@@ -360,7 +368,7 @@ static void put_methods(FILE *out, const struct collected *collected)
                           &counts[i].latency);
 }
 
-/* ---- the process, by the names that Prometheus' own clients use */
+/* ---- The process, under the names that Prometheus's client libraries use */
 
 static void put_process(FILE *out, uint64_t uptime_ms)
 {

@@ -1,4 +1,6 @@
-/* stats.c - /stats: what this node has counted since it started.  Times are in microseconds. */
+/* stats.c - GET /stats, which sends what this node has counted since it started, as JSON.  Most
+ * members come from the table in metrics.c.  Durations are in microseconds, unless their name says
+ * otherwise. */
 #include "stats.h"
 
 #include "../call.h"
@@ -34,7 +36,7 @@ static void write_histogram(struct json *out, const char *name, const struct his
     json_close(out, '}');
 }
 
-/* The members of one section, from the table of metrics. */
+/* Writes a JSON member for each row of metrics_table that belongs to this section. */
 static void write_section(struct json *out, const char *section, const struct collected *collected)
 {
     for (size_t i = 0; i < metrics_n; i++) {
@@ -100,7 +102,7 @@ static void write_messages(struct json *out, const char *name, const uint64_t *c
         char word[32];
         snprintf(word, sizeof word, "%s", raft_msg_type_name((enum raft_msg_type)type));
         for (char *c = word; (c = strchr(c, '-')) != NULL;)
-            *c = '_'; /* as all names in JSON */
+            *c = '_'; /* The API's JSON member names use underscores, not hyphens. */
         json_u64(out, word, counts[type]);
     }
     json_close(out, '}');
@@ -128,7 +130,7 @@ static void write_node(struct json *out, const struct collected *collected)
     json_close(out, '}');
 }
 
-/* Processor time, of the threads that requests pass through. */
+/* Writes the CPU time of the node's main loop and of the HTTP threads. */
 static void write_threads(struct json *out, const struct api *api,
                           const struct collected *collected)
 {

@@ -1,5 +1,9 @@
-/* survivor_json.c - a survivor of an earlier cluster as JSON.  The survivor sends this object to
- * the other cluster, /status lists it, and `holdfast doctor` reads it from there. */
+/* survivor_json.c - converts a struct survivor to and from JSON.  A *survivor* is a node that still
+ * has the data of an earlier cluster, and finds a different cluster at the addresses of its former
+ * members.
+ *
+ * The survivor sends this JSON to the other cluster, whose /status then lists it.  `holdfast
+ * doctor` reads it from there, and tells the operator how to save the old data. */
 #include <holdfast/api.h>
 #include <holdfast/blob.h>
 #include <holdfast/json.h>
@@ -13,7 +17,8 @@
 #include <string.h>
 #include <unistr.h>
 
-/* Doctor prints the path inside a command between backticks, on one line. */
+/* Returns true if the path is safe to show in the advice of `holdfast doctor`, which prints it
+ * inside a one-line command between backticks. */
 static bool is_printable_path(const char *path)
 {
     size_t size = strlen(path);
@@ -60,7 +65,8 @@ bool api_read_survivor(const cJSON *json, struct survivor *out)
     if (name == NULL || !node_name_valid(slice_text(name)))
         return false;
     snprintf(out->name, sizeof out->name, "%s", name);
-    /* Doctor prints the name in its advice, where text between backticks is a command to paste. */
+    /* In the advice of `holdfast doctor`, backticks mark a command to paste.  The name comes from
+     * another machine, so replace its backticks to keep it from forging such a command. */
     for (char *backtick = out->name; (backtick = strchr(backtick, '`')) != NULL;)
         *backtick = '\'';
     if (data_dir != NULL && is_printable_path(data_dir))

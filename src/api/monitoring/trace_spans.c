@@ -1,5 +1,10 @@
-/* trace_spans.c - creates this node's trace spans: one per request, and for a write one per
- * stage (queue, log, replicate, apply), computed afterwards from the op's timing. */
+/* trace_spans.c - creates this node's spans for distributed tracing.  Each sampled request gets one
+ * span.  On the leader, a write also gets a child span for each of its stages, which are computed
+ * from the write's recorded timing after it has completed:
+ *
+ *     |-- queue --|------ replicate ------|-- apply --|
+ *                 |-- log --|
+ *     arrival     proposal                commit      response */
 #include "trace_spans.h"
 
 #include "../call.h"
@@ -21,7 +26,9 @@ void spans_begin(struct call *call)
                  &call->trace, call->trace_parent);
 }
 
-/* The leader's log write runs in parallel with replication, and a commit need not wait for it. */
+/* Adds a child span for each stage of a write that took `took_us` in all.  The tracer takes times
+ * as microseconds before now.  Followers can commit an entry before the leader's own log write has
+ * finished, so the "log" span may be cut off at the present moment. */
 static void add_stages(struct tracer *tracer, const struct trace_context *of,
                        const struct write_timing *timing, uint64_t took_us)
 {

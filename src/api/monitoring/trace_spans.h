@@ -6,7 +6,8 @@
 
 struct call;
 
-/* Call these two functions only if the configuration has a tracer. */
+/* Call spans_begin when a request arrives, and spans_end when it is answered.  Both require that
+ * the node has a tracer (config.tracer). */
 void spans_begin(struct call *call);
 void spans_end(const struct call *call, int status, uint64_t took_us);
 

@@ -1,12 +1,14 @@
-/* audit_line.c - one JSON object for each write, administrative request and refusal: time,
- * identity, address, action, what the request names, and status.
+/* audit_line.c - composes the lines of the audit log.  Each write, administrative request and
+ * refused request gets one JSON object with the time, the client's identity and address, the
+ * action, the keys or names that the request refers to, and the HTTP status.
  *
- * Never a value or a header, nor the body or the query as a whole: they may hold secrets.
- * Unauthorized clients must not fill the disk, so refused requests get brief lines, and refusals
- * above a rate limit are only counted.
+ * Values, headers, whole bodies and whole queries are never logged, because they may hold secrets.
+ * Unauthorized clients must not be able to fill the disk.  So refused requests get brief lines, and
+ * refusals above a rate limit are only counted.
  *
- * A client must not be able to hide a write by making its line too long for the writer's queue.  So
- * a line that does not fit is written again with less detail (enum audit_detail). */
+ * Another thread writes the lines from a bounded queue.  A client must not be able to hide a write
+ * by making its line too long for that queue.  So a line that does not fit is composed again with
+ * less detail (enum audit_detail). */
 #include "audit_line.h"
 
 #include "../call.h"
@@ -38,11 +40,12 @@
 
 enum {
     FULL_LINE_MAX = 2 * 1024 * 1024,
-    /* AUDIT_SHORT_KEYS: the operations divide this many bytes equally for their keys.  Each of the
-     * 10,240 operations of the largest transaction gets 153. */
+    /* If a line must shorten its keys (AUDIT_SHORT_KEYS), this many bytes are divided equally among
+     * its operations.  Even in the largest transaction, with 10,240 operations, each gets 153
+     * bytes. */
     SHARED_KEY_BYTES = 1536 * 1024,
     BRIEF_KEY_BYTES = 128,
-    BRIEF_ITEMS = 8, /* operations, or permissions of a role */
+    BRIEF_ITEMS = 8, /* A brief line lists this many operations, or permissions of a role. */
 };
 
 static bool is_refusal(int status)
@@ -60,13 +63,15 @@ static bool is_auditable(const struct call *call, int status)
     const struct route *route = call->route;
     if (status == 401 || status == 403 || call->is_over_limit)
         return true;
-    if (call->cookie != NULL && route->needs == NEEDS_IDENTITY) /* a browser signs in */
+    /* Only POST /watch/cookie sets a cookie and needs an identity.  It is logged because it is how
+     * a browser signs in. */
+    if (call->cookie != NULL && route->needs == NEEDS_IDENTITY)
         return true;
     return route != NULL &&
            (route->class == CLASS_WRITE || route->class == CLASS_BATCH || is_administrative(route));
 }
 
-/* ---- members of a line */
+/* ---- The JSON members of a line */
 
 static void write_identity(struct json *out, const struct op *op)
 {
@@ -90,7 +95,7 @@ static void write_identity(struct json *out, const struct op *op)
         json_id(out, "token", op->credential.id);
 }
 
-/* The bytes that a JSON string needs for this byte, at most. */
+/* Returns the most bytes that `byte` can take in a JSON string. */
 static size_t escaped_size(unsigned char byte)
 {
     return byte < ' ' ? sizeof "\\u0000" - 1 : byte == '"' || byte == '\\' ? 2 : 1;
@@ -101,14 +106,16 @@ static bool is_too_long(const struct audit_line *line)
     return line->detail == AUDIT_FULL && json_slice(&line->json).size > FULL_LINE_MAX;
 }
 
-/* Returns as much of a key as the line may show.  The limit counts escaped bytes, because a control
- * character takes six of them. */
+/* Returns the beginning of `key` that fits into line->key_bytes_max, and sets line->cut if that is
+ * not the whole key.  The limit counts JSON escapes, because one control character takes six
+ * bytes. */
 static struct slice shorten(struct audit_line *line, struct slice key)
 {
     enum { UTF8_CONTINUATIONS_MAX = 3 };
     const unsigned char *bytes = key.data;
     size_t size = 0, escaped = 0;
-    if (is_too_long(line)) /* this line will be discarded */
+    /* The line will be composed again with shorter keys, so do not let it grow further. */
+    if (is_too_long(line))
         return slice_of("", 0);
     while (size < key.size && size < KEY_SIZE_MAX &&
            (escaped += escaped_size(bytes[size])) <= line->key_bytes_max)
@@ -116,13 +123,14 @@ static struct slice shorten(struct audit_line *line, struct slice key)
     if (size == key.size)
         return key;
     for (int i = 0; i < UTF8_CONTINUATIONS_MAX && size > 0 && (bytes[size] & 0xc0) == 0x80; i++)
-        size--; /* do not cut within a character */
+        size--; /* Step back so as not to split a UTF-8 character. */
     line->cut = true;
     return slice_of(bytes, size);
 }
 
-/* The next `n_keys` keys belong to one of `n_items` operations or permissions.  Equal shares keep
- * the long keys of some items from displacing the short key of another. */
+/* Sets the size limit for the keys of one operation or permission, which has `n_keys` keys.  The
+ * line lists `n_items` such items, and each gets an equal share of the bytes.  So a client cannot
+ * hide one item by giving long keys to the others. */
 static void share_key_bytes(struct audit_line *line, size_t n_items, size_t n_keys)
 {
     if (line->detail == AUDIT_SHORT_KEYS)
@@ -148,17 +156,18 @@ static void write_range(struct audit_line *line, struct slice start, struct slic
     audit_bytes(line, "end", end);
 }
 
-/* ---- from the command */
+/* ---- Details from the command that the call has submitted */
 
-/* How many keys write_operation shows for this operation, at most. */
+/* Returns the most keys that write_operation logs for this operation. */
 static size_t count_keys(const struct kv_op *op)
 {
     if (op->type == KV_POP && op->to.size > 0)
-        return 4; /* prefix, to, claim, key */
+        return 4; /* The keys are logged as "prefix", "to", "claim" and "key". */
     return op->scope == SCOPE_RANGE || op->type == KV_APPEND || op->type == KV_POP ? 2 : 1;
 }
 
-/* `items`: its result, if it has one. */
+/* Logs one operation.  `items` is the operation's result, or empty.  It names the keys that an
+ * append has created or a pop has taken. */
 static void write_operation(struct audit_line *line, const struct kv_op *op, struct slice items)
 {
     struct kv_item item;
@@ -182,8 +191,8 @@ static void write_operation(struct audit_line *line, const struct kv_op *op, str
     json_close(&line->json, '}');
 }
 
-/* Lists the writes of a batch or transaction; for an applied transaction, only the branch taken.
- * A refused one lists its reads, too. */
+/* Lists the writes of a batch or transaction.  If the transaction was applied, only the branch that
+ * ran is listed.  If the request was refused, its reads are listed too. */
 static void write_operations(struct audit_line *line, const struct op *op,
                              const struct command *command)
 {
@@ -237,7 +246,7 @@ static void write_permissions(struct audit_line *line, struct auth_role *role)
     json_close(&line->json, ']');
 }
 
-/* What a new role or token may do. */
+/* If the command stores a role or a token, logs the role's permissions or the token's roles. */
 static void write_grants(struct audit_line *line, const struct command *command)
 {
     struct auth_role role;
@@ -256,9 +265,13 @@ static void write_command(struct audit_line *line, struct call *call)
         return;
     bool is_batch = call->route->class == CLASS_BATCH;
     if (command.type == COMMAND_END_LEASE || command.type == COMMAND_KEEP_LEASE ||
-        (command.type == COMMAND_SET_LEASE && !call->replayed)) /* a retry's new id is unused */
+        /* A retried grant returns the lease of its first attempt, so the id in its own command is
+         * never used. */
+        (command.type == COMMAND_SET_LEASE && !call->replayed))
         audit_lease(line, command.lease.id);
-    if (command.type == COMMAND_COMPACT && call->rpc == NULL) /* a dry run has no command */
+    /* The revision of etcd's Compact is already logged from its request.  A REST dry run submits no
+     * command, and so logs no revision. */
+    if (command.type == COMMAND_COMPACT && call->rpc == NULL)
         json_u64(&line->json, "revision", command.revision);
     if (!line->refused)
         write_grants(line, &command);
@@ -273,9 +286,11 @@ static void write_command(struct audit_line *line, struct call *call)
         write_operations(line, &call->op, &command);
 }
 
-/* ---- from a REST request: it may have been refused before its handler has read anything */
+/* ---- Details from a REST request.  They are read from the HTTP request itself, because the
+ * request may have been refused before its handler ran. */
 
-/* Under the name that the route gives it: {key}, {lease}, {lock}, {member} or {role}. */
+/* Logs `rest`, the variable part of the request's path, under the name that the route's label has
+ * in braces.  For example, "PUT /kv/{key}" logs it as "key". */
 static void write_path(struct audit_line *line, const struct route *route, struct slice rest)
 {
     const char *open = strchr(route->label, '{'), *close = strchr(route->label, '}');
@@ -287,7 +302,8 @@ static void write_path(struct audit_line *line, const struct route *route, struc
         audit_bytes(line, "verb", slice_of(slash + 1, rest.size - size - 1));
         rest.size = size;
     }
-    /* "token" is the caller's. */
+    /* The member "token" already holds the client's own token, so a {token} in the path is logged
+     * as "name". */
     audit_bytes(line, strcmp(name, "token") == 0 ? "name" : name, rest);
     line->has_lease = strcmp(name, "lease") == 0;
 }
@@ -316,7 +332,8 @@ static void write_request(struct audit_line *line, struct call *call)
     struct slice value;
     if (route->prefix)
         write_path(line, route, call_path_rest(call));
-    /* Others are ignored, so that a client cannot override a member of the line. */
+    /* Only parameters that the route accepts are logged.  Otherwise a client could add a second
+     * "key" member to the line, and so hide the real key. */
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         if ((route->parameters & names[i].bit) == 0 ||
             !http_request_query(call->http, names[i].name, &value))
@@ -328,7 +345,7 @@ static void write_request(struct audit_line *line, struct call *call)
         write_body(line, http_request_body(call->http));
 }
 
-/* ---- lines */
+/* ---- Composing and queueing a line */
 
 static void write_subject(struct audit_line *line, struct call *call)
 {
@@ -346,7 +363,8 @@ static void write_subject(struct audit_line *line, struct call *call)
     write_command(line, call);
 }
 
-/* The node's cached status may be old on an idle thread or a stream, so this reads the clock. */
+/* Starts a line with the time and the node's name.  The time comes from the system clock, because
+ * the time in the node's cached status may be old on an idle thread or a long stream. */
 static void begin_line(struct json *out, const struct call *call)
 {
     char time[TEXT_TIME_MAX];
@@ -388,7 +406,8 @@ static void compose_line(struct audit_line *line, struct call *call, int status,
     end_line(out);
 }
 
-/* False: the writer's queue has no room for more than a brief line. */
+/* Queues a line that lists every operation.  Returns false if the audit log's queue has no room for
+ * it; the caller must then write a brief line. */
 static bool write_detailed_line(struct call *call, int status, struct admission *admission)
 {
     struct audit_line line;
@@ -450,7 +469,9 @@ void audit_response(struct call *call, int status)
         return;
     if (call->dialect != NULL && status != 429 &&
         (call->is_anonymous || (call->op.credential.kind == CREDENTIAL_NONE && status != 200)))
-        status = 401; /* etcd has other statuses for unauthenticated clients */
+        /* etcd's API answers an unauthenticated client with various statuses, such as 400.  Log all
+         * of them as 401, so that they count as refusals. */
+        status = 401;
     http_request_peer(call->http, call->address);
     if (is_auditable(call, status))
         record(call, status);

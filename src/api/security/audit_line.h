@@ -1,4 +1,5 @@
-/* audit_line.h - what the audit log says of a request. */
+/* audit_line.h - writes a request's line in the audit log, which records which client has changed
+ * what, and which requests were refused. */
 #ifndef API_SECURITY_AUDIT_LINE_H
 #define API_SECURITY_AUDIT_LINE_H
 
@@ -7,31 +8,36 @@
 
 struct call;
 
-/* Logs a write, an administrative request or a refusal, if there is an audit log.  Call it for
- * every request, before responding. */
+/* Logs the request if it is a write or an administrative request, or was refused.  Does nothing if
+ * the node has no audit log.  Call this function for every request, just before responding with the
+ * HTTP `status`. */
 void audit_response(struct call *call, int status);
-/* Logs that the node has denied the call's operation after the response had begun. */
+/* Logs that the node has denied access to a streaming call, such as a watch, whose response had
+ * already begun. */
 void audit_stream_refusal(struct call *call);
 
 enum audit_detail {
-    AUDIT_FULL,       /* every operation, with its whole keys */
-    AUDIT_SHORT_KEYS, /* every operation, with the beginning of each long key */
-    AUDIT_BRIEF,      /* the first few operations, and the number of the others */
+    AUDIT_FULL,       /* The line has every operation, with its complete keys. */
+    AUDIT_SHORT_KEYS, /* The line has every operation, but long keys are truncated. */
+    AUDIT_BRIEF,      /* The line has the first few operations, and counts the others. */
 };
 
-/* A line that is being written. */
+/* A line of the audit log while it is being composed. */
 struct audit_line {
     struct json json;
     enum audit_detail detail;
-    size_t key_bytes_max; /* of the next key, counted with its JSON escapes */
+    /* The next key is truncated to this many bytes, counting its JSON escapes. */
+    size_t key_bytes_max;
+    /* True if the request's status is 401, 403 or 429. */
     bool refused;
-    bool cut; /* something was truncated */
+    bool cut; /* True if a key was truncated or an item was left out. */
     bool has_lease;
 };
 
-/* Adds a key or a name; truncates a long one. */
+/* Adds a key or a name to the line, as the JSON member `name`.  Truncates `bytes` to the line's
+ * limit. */
 void audit_bytes(struct audit_line *line, const char *name, struct slice bytes);
-/* Adds the request's lease, unless it is 0 or the line has one. */
+/* Adds the JSON member "lease", unless `lease` is 0 or the line already has that member. */
 void audit_lease(struct audit_line *line, uint64_t lease);
 
 #endif

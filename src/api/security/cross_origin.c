@@ -1,8 +1,14 @@
-/* cross_origin.c - a web page has two ways to attack a node that the browser can reach, such as one
- * on localhost.  The page sends a request itself: the browser then adds Origin or Sec-Fetch-Site.
- * Or a name under the control of the page's author resolves to the node's address (DNS rebinding):
- * then only Host shows it.  That does not work with TLS, because the browser would refuse the
- * certificate.  And even such a page reveals itself by Origin, except in a GET or HEAD. */
+/* cross_origin.c - refuses requests that a hostile web page makes through a user's browser.  The
+ * browser may be able to reach a node that the attacker cannot reach, such as a node on localhost.
+ * There are two attacks.
+ *
+ * In a cross-origin request, the page sends a request to the node's address.  The browser reveals
+ * this in the header Origin or Sec-Fetch-Site.
+ *
+ * In DNS rebinding, the attacker makes the page's own host name resolve to the node's address.  The
+ * browser then treats the node as the page's own server, and only the unknown name in the Host
+ * header reveals the attack.  Rebinding does not work with TLS, because the browser would refuse
+ * the node's certificate.  A rebound page still sends Origin with every method but GET and HEAD. */
 #include "cross_origin.h"
 
 #include <holdfast/blob.h>
@@ -11,7 +17,9 @@
 #include <string.h>
 #include <strings.h>
 
-/* With `suffixes` an item ".name" stands for every text that ends with it. */
+/* Returns true if the comma-separated `list` contains the first `size` bytes of `text`, ignoring
+ * case.  If `suffixes` is set, an item that begins with a dot also matches any text that ends with
+ * the item. */
 static bool list_has(const char *list, const char *text, size_t size, bool suffixes)
 {
     for (const char *at = list; *at != '\0';) {
@@ -24,14 +32,15 @@ static bool list_has(const char *list, const char *text, size_t size, bool suffi
     return false;
 }
 
-/* The host without its port; an IPv6 address keeps its brackets. */
+/* Returns the length of the host part of "host:port".  For an IPv6 address, that includes the
+ * brackets. */
 static size_t host_size(const char *host)
 {
     return *host == '[' ? strcspn(host, "]") + (strchr(host, ']') != NULL) : strcspn(host, ":");
 }
 
-/* Public DNS has neither single-label names nor these domains, and an IP address cannot be
- * rebound. */
+/* Returns true if an attacker cannot control this host name through public DNS.  That holds for an
+ * IP address, for a name without a dot, and for the private domains listed here. */
 static bool is_local_name(const char *host, size_t size)
 {
     return *host == '[' || memchr(host, '.', size) == NULL || strspn(host, "0123456789.") >= size ||
@@ -41,14 +50,18 @@ static bool is_local_name(const char *host, size_t size)
 static bool host_is_known(const struct browser_rules *rules, const char *host)
 {
     size_t size = host_size(host);
-    size -= size > 1 && host[size - 1] == '.'; /* an absolute name */
+    /* "example.com." with a trailing dot is the same host as "example.com". */
+    size -= size > 1 && host[size - 1] == '.';
     bool own = size == host_size(rules->own_addr) && strncasecmp(host, rules->own_addr, size) == 0;
     return own || is_local_name(host, size) || list_has(rules->hosts, host, size, true);
 }
 
+/* Returns true if the request could be a DNS rebinding attack, so that its Host must be checked. */
 static bool may_be_rebound(const struct browser_headers *headers)
 {
-    const char *proto = headers->forwarded_proto; /* a proxy may accept plain HTTP for a TLS node */
+    /* A proxy may have accepted plain HTTP from the browser, even if it uses TLS to reach this
+     * node. */
+    const char *proto = headers->forwarded_proto;
     bool tls = headers->tls && (proto == NULL || strcasecmp(proto, "https") == 0);
     return !tls && (headers->origin != NULL || !headers->needs_origin);
 }
@@ -64,7 +77,8 @@ bool cross_origin_is_allowed(const struct browser_rules *rules, const char *orig
     return list_has(rules->origins, origin, strlen(origin), false);
 }
 
-/* A link that the user followed: the page that holds the link sees nothing of the response. */
+/* Returns true if the user has followed a link to the node.  That is harmless even from another
+ * site, because the page with the link cannot see the response. */
 static bool is_navigation(const struct browser_headers *headers)
 {
     return headers->reads && headers->fetch_mode != NULL &&

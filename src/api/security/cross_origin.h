@@ -1,36 +1,45 @@
-/* cross_origin.h - protection against cross-origin requests and DNS rebinding. */
+/* cross_origin.h - decides from a request's headers whether a hostile web page may have sent it, by
+ * a cross-origin request or by DNS rebinding. */
 #ifndef API_SECURITY_CROSS_ORIGIN_H
 #define API_SECURITY_CROSS_ORIGIN_H
 
 #include "../problem.h"
 
-/* The operator's allow lists, separated by commas; "" for none. */
+/* What the operator allows web pages to do.  Each list is separated by commas, and may be "". */
 struct browser_rules {
-    const char *own_addr; /* host:port of this node, for clients */
-    const char *hosts;    /* names in Host; a leading dot matches every name with that suffix */
-    const char *origins;  /* of pages: "https://app.example.com" */
+    const char *own_addr; /* This node's own client address, as host:port. */
+    /* The further names that the Host header may have (--allow-host).  A name with a leading dot
+     * matches every name with that suffix. */
+    const char *hosts;
+    /* The origins whose pages may use the node (--allow-origin), such as
+     * "https://app.example.com". */
+    const char *origins;
 };
 
-/* The headers that a decision needs; NULL: absent. */
+/* The facts about a request that the checks need.  A header that the request lacks is NULL. */
 struct browser_headers {
     const char *host, *origin;
-    const char *fetch_site, *fetch_mode; /* Sec-Fetch-Site, Sec-Fetch-Mode */
-    const char *forwarded_proto;         /* X-Forwarded-Proto */
-    bool reads;                          /* the method is GET or HEAD */
-    bool tls;                            /* it arrived through TLS */
-    /* A page cannot abuse this request without an Origin header: browsers always add the header, or
-     * the response is public, or a token is required. */
+    const char *fetch_site, *fetch_mode; /* The headers Sec-Fetch-Site and Sec-Fetch-Mode. */
+    const char *forwarded_proto;         /* The header X-Forwarded-Proto. */
+    bool reads;                          /* True if the method is GET or HEAD. */
+    bool tls;                            /* True if the request arrived through TLS. */
+    /* True if the request is harmless as long as it has no Origin header, so that its Host need not
+     * be checked in that case.  That holds for a POST, to which browsers always add Origin, for a
+     * route without secrets, and for a route that requires a token. */
     bool needs_origin;
 };
 
-/* False with ERR_FORBIDDEN in `problem`: the request comes from a page of another origin, or
- * may come from one through a name that this node does not know.  Programs such as curl send
- * neither Origin nor Sec-Fetch-Site.  The message names the flag that would allow it. */
+/* Returns false if the request comes from a web page of an origin that is not allowed, or names a
+ * host that this node does not know and so may be DNS rebinding.  `problem` then has ERR_FORBIDDEN,
+ * and names the flag that would allow the request.  Programs such as curl send neither Origin nor
+ * Sec-Fetch-Site, so only their Host is checked. */
 bool cross_origin_allows_request(const struct browser_rules *rules,
                                  const struct browser_headers *headers, struct problem *problem);
-/* The page comes from `host`, the Host header of its request, which may be NULL. */
+/* Returns true if the request comes from one of the node's own pages, which means that its Origin
+ * header names the same host as its Host header.  `host` may be NULL. */
 bool cross_origin_is_own(const char *origin, const char *host);
-/* This origin is in the list, so its pages may read the responses (CORS). */
+/* Returns true if the operator has allowed this origin, so that its pages may read the node's
+ * responses (CORS). */
 bool cross_origin_is_allowed(const struct browser_rules *rules, const char *origin);
 
 #endif

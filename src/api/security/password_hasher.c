@@ -1,6 +1,8 @@
-/* password_hasher.c - runs password hashes on a thread of their own, one at a time.  A call
- * travels from its worker to the main loop, which owns the queue, to that thread, and back the
- * same way. */
+/* password_hasher.c - hashes passwords on a separate thread, one at a time.  The thread starts when
+ * it is first needed.
+ *
+ * The node's main loop owns the queue.  So a call travels from its HTTP worker to the main loop,
+ * from there to the hashing thread, and back the same way. */
 #include "password_hasher.h"
 
 #include "../task_queue.h"
@@ -23,10 +25,11 @@ struct hasher {
     pthread_t thread;
     struct task_inbox done;
     struct job_queue waiting;
-    unsigned n_jobs; /* used only by the loop */
+    /* The number of jobs that are queued or running.  Only the node's main loop uses it. */
+    unsigned n_jobs;
 };
 
-/* ---- the thread */
+/* ---- The hashing thread */
 
 static void *run(void *arg)
 {
@@ -71,7 +74,7 @@ void hasher_stop(struct api *api)
     api->hasher = NULL;
 }
 
-/* ---- queueing and completion */
+/* ---- Queueing and completion */
 
 static void on_returned(struct call *call)
 {

@@ -1,6 +1,8 @@
-/* password_hasher.h - a thread for hashing passwords, which is too slow for an event loop.
+/* password_hasher.h - a thread for hashing passwords.  One hash takes tens of milliseconds, which
+ * would block an event loop for too long.
  *
- * There is only one, so a flood of logins takes at most one processor, and memory for one hash. */
+ * The node has only one such thread.  So a flood of logins uses at most one processor, and the
+ * memory for one hash. */
 #ifndef API_SECURITY_PASSWORD_HASHER_H
 #define API_SECURITY_PASSWORD_HASHER_H
 
@@ -9,11 +11,14 @@
 
 #include <holdfast/err.h>
 
-/* Runs `work` on that thread, then `finish` on the call's, with the result in call->op.err.  That
- * is ERR_OVERLOADED if LOGINS_MAX calls are queued, or ERR_SHUTTING_DOWN.  Takes call->ctx. */
+/* Runs `work` on the hashing thread, and then `finish` on the call's thread, with the result of
+ * `work` in call->op.err.  That error is ERR_OVERLOADED if LOGINS_MAX calls are already queued, and
+ * ERR_SHUTTING_DOWN if the node is stopping.  This function uses call->ctx, so the handler must
+ * not. */
 void hasher_submit(struct call *call, enum err (*work)(struct call *),
                    void (*finish)(struct call *));
-/* On the node's loop.  Fails the calls that wait, and all later ones. */
+/* Stops the hashing thread.  Calls that are still queued, and all later calls, fail with
+ * ERR_SHUTTING_DOWN.  Call this function only on the node's main loop. */
 void hasher_stop(struct api *api);
 
 #endif

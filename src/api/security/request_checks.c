@@ -1,11 +1,14 @@
-/* request_checks.c - the checks before every handler: credentials, rate limits and route
- * permissions.
+/* request_checks.c - the checks before every handler: the client's credential, the rate limits, and
+ * the permission that the route needs.
  *
- * The route table says what each route needs.  src/admission reads the credential; the node
- * verifies it against the replicated roles and tokens: within the handler's own operation for key
- * routes, otherwise in a preceding operation.  On the raft port the transport has authenticated the
- * sender as a member of the cluster, or as a node that holds its key and may join; nothing in a
- * client's request can claim that. */
+ * call_admit parses the credential, but cannot verify it, because only the node has the replicated
+ * roles and tokens.  So the credential travels to the node with call->op.  For a route that reads
+ * or writes keys, the node verifies it as part of the handler's own request.  For other routes,
+ * call_dispatch first sends the node an extra request that only checks the credential.  If the node
+ * denies access, `refused` runs.
+ *
+ * Requests on the raft port come from other nodes, which the transport has already authenticated.
+ * Nothing in a client's request can make it count as such a request. */
 #include "request_checks.h"
 
 #include "../call.h"
@@ -38,7 +41,7 @@ static uint32_t areas_of(enum route_needs needs)
     return needs < sizeof areas / sizeof areas[0] ? areas[needs] : 0;
 }
 
-/* ---- refusals */
+/* ---- Refusals */
 
 static bool fail_with_retry_after(struct call *call, uint64_t wait_ms, const char *what,
                                   struct problem *problem)
@@ -49,8 +52,9 @@ static bool fail_with_retry_after(struct call *call, uint64_t wait_ms, const cha
                        "%s; try again in %" PRIu64 " s", what, call->retry_after_s);
 }
 
-/* Refuses an invalid credential.  An address with many failures gets a 429 instead, except in
- * etcd's API, whose clients only log in again when they hear that their token is invalid. */
+/* Fills `problem` for an invalid credential, and returns false.  To slow down guessing, an address
+ * with many recent failures gets a 429 instead of a 401.  etcd's API is exempt, because its clients
+ * log in again only when they are told that their token is invalid. */
 static bool refuse_credential(struct call *call, const char *why, struct problem *problem)
 {
     struct admission *admission = call->worker->api->config.admission;
@@ -96,7 +100,8 @@ static bool refuse_anonymous(const struct call *call, struct problem *problem)
     const struct route *route = call->route;
     const char *advice =
         "curl -H 'Authorization: Bearer TOKEN' ..., or holdfast --token-file=FILE ...";
-    /* etcd serves these two without an identity, so its clients and monitoring expect that. */
+    /* etcd serves /version, the member list and /metrics without a credential, so tools that were
+     * written for etcd may send none.  Log a hint for the operator in those cases. */
     if (route != NULL && route->needs == NEEDS_DISCOVERY) {
         advice = "send a token, or start the node with --open-discovery";
         call_log_default_refusal(call, REFUSAL_DISCOVERY, advice);
@@ -128,7 +133,7 @@ void call_explain_denial(const struct call *call, struct problem *problem)
         problem_set(problem, op->err, "", "%s", unknown_identity);
 }
 
-/* ---- before the request is parsed */
+/* ---- Identifying the client, and handling a denial by the node */
 
 static bool parse_credential(const struct call *call, const char *header, const char *certificate,
                              struct credential *out, char *why)
@@ -145,7 +150,8 @@ static bool parse_credential(const struct call *call, const char *header, const 
 bool call_parse_token(const struct call *call, const char *token, struct credential *credential,
                       char *why)
 {
-    char header[512] = "Bearer "; /* anything truncated is too long for a token anyway */
+    /* No valid token is nearly this long, so truncating a longer one cannot make it valid. */
+    char header[512] = "Bearer ";
     strncat(header, token, sizeof header - sizeof "Bearer ");
     return parse_credential(call, header, NULL, credential, why);
 }
@@ -166,7 +172,9 @@ static bool read_credential(struct call *call, char *why)
                             why);
 }
 
-/* Auth was enabled before this node knew it, so the credential was ignored. */
+/* Handles a denial of a request whose credential was never read, because this node did not yet know
+ * that authentication had been enabled.  Reads the credential, resubmits call->op and returns true,
+ * if that is possible and safe. */
 static bool retry_with_credential(struct call *call)
 {
     struct op *op = &call->op;
@@ -186,21 +194,26 @@ static void on_authorized(struct call *call)
         call->route->handle(call);
 }
 
+/* If the route may be used without a valid identity (NEEDS_OPTIONAL), marks the call as anonymous
+ * and returns true. */
 static bool admit_anonymous(struct call *call)
 {
     if (call->route == NULL || call->route->needs != NEEDS_OPTIONAL || call->is_anonymous)
         return false;
-    /* The response shows whether a token is valid, so a wrong one is refused like anywhere else.
-     * etcd's Watch does that itself. */
+    /* A REST request with a wrong token is refused even on such a route.  The response differs for
+     * a valid token, so it could otherwise be used to guess tokens without a limit.  etcd's Watch
+     * refuses a wrong token in its handler. */
     if (call->dialect == NULL && http_request_header(call->http, "Authorization") != NULL)
         return false;
     call->is_anonymous = true;
-    call->is_over_limit = false; /* a lockout does not affect public routes */
+    /* An address that is blocked for wrong tokens may still use the route anonymously. */
+    call->is_over_limit = false;
     call->retry_after_s = 0;
     return true;
 }
 
-/* Whether this address has sent many wrong tokens.  Its tokens are then checked locally first. */
+/* Returns true if the client's address has recently sent many wrong tokens.  A token from such an
+ * address is verified against the local state before any handler runs. */
 static bool is_locked_out(struct call *call)
 {
     struct admission *admission = call->worker->api->config.admission;
@@ -211,7 +224,9 @@ static bool is_locked_out(struct call *call)
     return admission_lockout_ms(admission, address, call_now_ms(call)) > 0;
 }
 
-/* Clients do not retry a cancelled watcher, so a node that lags must not refuse a new user. */
+/* Repeats a denied check of the credential for etcd's Watch, this time against the latest state,
+ * and returns true.  The first check used the local state, which may not have a new user yet.  A
+ * wrong refusal would be final, because clients do not retry a cancelled watcher. */
 static bool retry_with_latest_state(struct call *call)
 {
     if (call->rpc == NULL || call->route->needs != NEEDS_OPTIONAL || call->op.type != OP_STATUS ||
@@ -221,11 +236,14 @@ static bool retry_with_latest_state(struct call *call)
     return true;
 }
 
-/* The node has denied the call's operation. */
+/* Runs instead of call->finish when the node has denied call->op.  Retries if the denial may be
+ * outdated, and otherwise answers the client. */
 static void refused(struct call *call)
 {
     struct problem problem;
-    if (call->http == NULL) { /* a stream: its handler reports the error */
+    /* The call is a stream whose response has already begun, so its handler must report the
+     * error. */
+    if (call->http == NULL) {
         audit_stream_refusal(call);
         call->finish(call);
         return;
@@ -238,7 +256,9 @@ static void refused(struct call *call)
         call_explain_denial(call, &problem);
     else
         refuse_credential(call, unknown_identity, &problem);
-    bool is_decoded = call->rpc != NULL && call->finish != on_authorized; /* it cannot restart */
+    /* An etcd handler that has already run has consumed its request, so it cannot be run again for
+     * an anonymous client. */
+    bool is_decoded = call->rpc != NULL && call->finish != on_authorized;
     if (!is_decoded && admit_anonymous(call))
         call->route->handle(call);
     else
@@ -260,7 +280,8 @@ static bool identify(struct call *call, struct problem *problem)
         return true;
     }
     call->refused = refused;
-    call->op.need.identity = true; /* auth may be enabled while the call lasts */
+    /* Set this even while authentication is off, because it may be enabled during a long call. */
+    call->op.need.identity = true;
     if (!call_needs_identity(call))
         return true;
     if (!read_credential(call, why))
@@ -270,7 +291,9 @@ static bool identify(struct call *call, struct problem *problem)
     if (!call_may_omit_credential(call))
         return refuse_anonymous(call, problem);
     call->op.credential.kind = CREDENTIAL_UNCHECKED;
-    /* /health will still be answered, but etcd's Watch will not. */
+    /* Count the call as one that would be refused without --optional.  /health is not counted,
+     * because it is always answered without a credential.  etcd's Watch has NEEDS_OPTIONAL too, but
+     * its watchers would be refused. */
     if (call->route != NULL && (call->route->needs != NEEDS_OPTIONAL || call->dialect != NULL))
         unprotected_calls_begin(call, PROTECTION_AUTH);
     return true;
@@ -300,7 +323,8 @@ bool call_admit(struct call *call, bool origin_ok, struct problem *problem)
     if (call->worker->api->config.admission == NULL || call->is_probe ||
         (call->route != NULL && call->route->needs == NEEDS_PROBE))
         return origin_ok;
-    /* Rate limits take precedence, even without a valid credential: such requests count by
+    /* The rate limit is checked even if the request is refused for its credential or its origin,
+     * and the 429 takes precedence.  A request without a valid credential counts against its
      * address. */
     struct problem limit, other;
     bool identified = identify(call, origin_ok ? problem : &other) || admit_anonymous(call);
@@ -312,7 +336,7 @@ bool call_admit(struct call *call, bool origin_ok, struct problem *problem)
     return false;
 }
 
-/* ---- before the handler */
+/* ---- Checking the route's permission */
 
 void call_dispatch(struct call *call)
 {
@@ -325,7 +349,9 @@ void call_dispatch(struct call *call)
         return;
     }
     call->op.need.areas = areas_of(needs);
-    if (needs == NEEDS_BACKUP || needs == NEEDS_OPERATE) { /* needed most without a quorum */
+    /* Backups and maintenance are needed most when the cluster has no quorum.  So without a leader,
+     * these two permissions are checked against the local state. */
+    if (needs == NEEDS_BACKUP || needs == NEEDS_OPERATE) {
         call_read_available(call, on_authorized);
         return;
     }

@@ -1,5 +1,6 @@
-/* unprotected_calls.c - counts requests without TLS, and without a credential, while these are
- * optional.  A watch sends no further requests, so calls that are still open are counted, too. */
+/* unprotected_calls.c - counts the requests that arrive without TLS or without a credential, while
+ * --optional allows that.  A client with a long watch sends no further requests, but would still
+ * break if the protection became mandatory.  So calls that are still open are counted too. */
 #include "unprotected_calls.h"
 
 #include "../call.h"

@@ -1,12 +1,17 @@
-/* watch_cookie.c - how a browser's EventSource signs in; it cannot send an Authorization header.
- * POST /watch/cookie returns the request's token in a cookie, which scripts cannot read.  Browsers
- * also send the cookie to other servers on the same host, so the token in it is encrypted
- * (src/admission/sealed_token.c).  Nodes store nothing: the cookie is valid wherever the token is.
+/* watch_cookie.c - authenticates a browser's EventSource, which cannot send an Authorization
+ * header.
  *
- * A browser adds cookies to requests that other pages cause.  That is harmless here: the cookie
- * counts only for server-sent events, which change nothing, and only after the check of the page's
- * origin (cross_origin.c).  It has no Path, so the browser sends it only below /watch, even if a
- * proxy adds a prefix. */
+ * The page first sends its token to POST /watch/cookie, which returns the token in a cookie that
+ * scripts cannot read.  Browsers also send that cookie to other servers on the same host, so the
+ * token in it is encrypted (src/admission/sealed_token.c).  Nodes store nothing, so the cookie is
+ * valid on every node that accepts the token.
+ *
+ * A browser also adds cookies to requests that hostile pages cause.  That is harmless here.  The
+ * cookie is accepted only for server-sent events, which change nothing, and only after the page's
+ * origin has been checked (cross_origin.c).
+ *
+ * The cookie has no Path attribute, so the browser derives the path from the request's URL.  It
+ * then sends the cookie only below /watch, even behind a proxy that adds a path prefix. */
 #include "watch_cookie.h"
 
 #include "../call.h"
@@ -30,12 +35,15 @@
 enum { VALUE_MAX = BASE64_ENCODED_SIZE(SEALED_TOKEN_MAX), ATTRIBUTES_MAX = 128 };
 enum { COOKIE_NAME_MAX = 32 };
 
-/* Each origin has its own cookie, so that two applications neither share nor replace one.
- * The node's own pages send no Origin with a GET. */
+/* Writes the cookie's name to `out`, and returns `out`.  The name depends on the page's origin, so
+ * that two web applications neither share nor overwrite each other's cookie.  The node's own pages
+ * send Origin with a POST but not with a GET, so their origin always counts as "". */
 static const char *name_for(const struct http_request *request, char out[COOKIE_NAME_MAX])
 {
     const char *origin = http_request_header(request, "Origin");
-    const char *site = http_request_header(request, "Sec-Fetch-Site"); /* a proxy may change Host */
+    /* Sec-Fetch-Site identifies the node's own pages even if a proxy has changed the Host
+     * header. */
+    const char *site = http_request_header(request, "Sec-Fetch-Site");
     if (origin == NULL || (site != NULL && strcmp(site, "same-origin") == 0) ||
         cross_origin_is_own(origin, http_request_header(request, "Host")))
         origin = "";
@@ -43,7 +51,8 @@ static const char *name_for(const struct http_request *request, char out[COOKIE_
     return out;
 }
 
-/* An empty `sealed_token` deletes the cookie. */
+/* Answers the call with a Set-Cookie header for the encrypted token.  If `sealed_token` is empty,
+ * the header deletes the cookie. */
 static void reply_cookie(struct call *call, struct slice sealed_token)
 {
     const char *proto = http_request_header(call->http, "X-Forwarded-Proto");
@@ -51,7 +60,8 @@ static void reply_cookie(struct call *call, struct slice sealed_token)
     char name[COOKIE_NAME_MAX], value[VALUE_MAX], cookie[VALUE_MAX + ATTRIBUTES_MAX];
     struct json out;
     int size = (int)base64_encode(BASE64_URL, sealed_token, value);
-    /* A page on another site gets only a partitioned cookie, and that needs TLS. */
+    /* For a page on another site, browsers accept only a partitioned cookie, which requires TLS.
+     * So without TLS, the cookie works only for pages on the node's own site. */
     snprintf(cookie, sizeof cookie, "%s=%.*s; HttpOnly; %s%s", name_for(call->http, name), size,
              value, tls ? "Secure; SameSite=None; Partitioned" : "SameSite=Strict",
              size == 0 ? "; Max-Age=0" : "");
@@ -65,7 +75,8 @@ void watch_cookie_post(struct call *call)
 {
     const char *header = http_request_header(call->http, "Authorization");
     if (header == NULL || call->op.credential.kind == CREDENTIAL_UNCHECKED) {
-        reply_cookie(call, slice_text("")); /* the browser needs no cookie */
+        /* The request did not need a token, so the browser's watches need no cookie either. */
+        reply_cookie(call, slice_text(""));
         return;
     }
     struct blob *sealed = admission_seal(header, &call->op.credential);

@@ -1,7 +1,13 @@
-/* auth_login.c - Authenticate: from a name and a password to a token.
+/* auth_login.c - etcd's Authenticate method, which exchanges a user name and a password for a login
+ * token.
  *
- * A login writes nothing: the token is signed with the password (admission.h).  A password that is
- * itself a token of that name, or a root token, is returned as it is. */
+ * A login reads the user from the node (find_user), hashes the password on a separate thread
+ * (check_password), and has the node verify the resulting token (verify_token).  Nothing is written
+ * to the log.  The token is derived from the password (password_check in admission.h), so every
+ * node can verify it against the stored user.
+ *
+ * A client may also give an existing Holdfast token of that user, or a root token, as its password.
+ * The login then returns that token unchanged. */
 #include "../../call.h"
 #include "../../client_budgets.h"
 #include "../../http_worker.h"
@@ -28,9 +34,13 @@
 #define FAILED ETCD_ERROR(INVALID_ARGUMENT, "authentication failed, invalid user ID or password")
 
 struct login {
-    struct credential claimed;        /* by the password, if it has the form of a token */
-    struct auth_token user;           /* zeros: there is none */
-    char name[IDENTITY_NAME_MAX + 1]; /* "" if it is invalid */
+    /* The password parsed as a token, if the client has given a token as its password. */
+    struct credential claimed;
+    /* The stored user with the requested name, or all zeros if there is no such user. */
+    struct auth_token user;
+    char name[IDENTITY_NAME_MAX + 1]; /* The requested user name, or "" if the name is invalid. */
+    /* Two hashes for the limit on wrong passwords.  `login_key` identifies the client's address
+     * with the user name, and `guess_key` also includes the password that was tried. */
     uint64_t login_key, guess_key;
     char derived[LOGIN_TOKEN_SIZE + 1];
     char *token;
@@ -49,7 +59,8 @@ static void on_token_verified(struct call *call)
     rpc_fail(call, call->op.err == ERR_UNAUTHENTICATED ? FAILED : error_of(call->op.err, NULL));
 }
 
-/* The node verifies the token like any other: it may have expired or been replaced meanwhile. */
+/* Has the node verify `token` before the client gets it.  While the password was being hashed, the
+ * user may have expired or got a new password. */
 static void verify_token(struct call *call, char *token)
 {
     struct login *login = call->rpc->state;
@@ -73,8 +84,9 @@ static bool has_failed_before(const struct call *call)
     return admission_guess_has_failed(call->worker->api->config.admission, login->guess_key);
 }
 
-/* On the hasher's thread, one at a time, so that parallel guesses cannot pass the limit.  An
- * unknown name takes as long as a known one. */
+/* Runs on the thread that hashes passwords, which handles one login at a time.  The limit on wrong
+ * passwords is checked again here, so that many parallel guesses cannot get past it.  The password
+ * is hashed even for an unknown user, so that the timing does not reveal which users exist. */
 static enum err check_password(struct call *call)
 {
     const Etcd__NameRequest *request = call->rpc->request;
@@ -162,7 +174,8 @@ void etcd_login(struct call *call)
     http_request_peer(call->http, address);
     login->login_key = admission_login_key(admission, address, slice_text(login->name));
     bool is_token = call_parse_token(call, request->password, &login->claimed, why);
-    if (is_root(call) && call_needs_identity(call)) /* also without a quorum */
+    /* A root token is verified locally, so an operator can log in with it even without a quorum. */
+    if (is_root(call) && call_needs_identity(call))
         verify_token(call, request->password);
     else if (!is_token && !may_log_in(call))
         rpc_fail(call, error_of(ERR_OVERLOADED, NULL));

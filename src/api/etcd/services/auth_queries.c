@@ -1,5 +1,8 @@
-/* auth_queries.c - the read-only methods of etcd's Auth service.  Every identity may see itself
- * and its roles. */
+/* auth_queries.c - the methods of etcd's Auth service that read users and roles.  An etcd user is
+ * stored as a Holdfast token (struct auth_token).
+ *
+ * Any authenticated client may read its own user and its own roles.  Reading others needs the
+ * administrative permission `auth`. */
 #include "../../call.h"
 #include "../arena.h"
 #include "../errors.h"
@@ -29,7 +32,9 @@ static void sort_names(char **names, size_t n)
         qsort(names, n, sizeof *names, compare_names);
 }
 
-/* Searches the caller's own first, then all; the node allows the latter only for administrators. */
+/* Handles a user or role that was not in the list from the node.  The first lookup covers only the
+ * client's own user and roles, so it is repeated with all of them, which the node allows only to
+ * administrators.  If that second lookup has failed too, the call fails with `err`. */
 static void not_found(struct call *call, enum err err)
 {
     if (call->op.auth.own)
@@ -51,7 +56,7 @@ void etcd_auth_status(struct call *call)
     call_submit(call, OP_BARRIER, reply_auth_status);
 }
 
-/* ---- users */
+/* ---- Users */
 
 static void reply_users(struct call *call)
 {
@@ -100,7 +105,7 @@ void etcd_user_get(struct call *call)
     call_read_auth(call, true, reply_user);
 }
 
-/* ---- roles */
+/* ---- Roles */
 
 static void reply_roles(struct call *call)
 {
@@ -121,6 +126,8 @@ void etcd_role_list(struct call *call)
     call_read_auth(call, false, reply_roles);
 }
 
+/* Translates a permission on a key, a prefix or a range to etcd's `key` and `range_end`.  In both
+ * fields, etcd uses a single NUL byte for "no bound". */
 static Etcd__Permission *permission_of(struct arena *arena, const struct auth_permission *ours)
 {
     static const Etcd__Permission__Type types[] = {
@@ -158,14 +165,17 @@ static void reply_role(struct call *call)
     for (uint32_t i = 0; i < list->n_roles; i++) {
         if (!role_decode(blob_slice(list->roles[i]), &role) || !slice_equal(role.name, name))
             continue;
-        if (auth_name_is_root(name)) { /* root has all permissions, regardless of grants */
+        /* The role root may do everything, whatever is stored for it, so report write access to all
+         * keys. */
+        if (auth_name_is_root(name)) {
             role.permissions[0] =
                 (struct auth_permission){ .scope = GRANT_PREFIX, .access = ACCESS_WRITE };
             role.n = 1;
         }
         qsort(role.permissions, role.n, sizeof role.permissions[0], compare_permissions);
         for (uint32_t j = 0; j < role.n; j++)
-            if (role.permissions[j].scope != GRANT_ADMIN) /* etcd has no such thing */
+            /* etcd's API cannot express administrative permissions, so they are left out. */
+            if (role.permissions[j].scope != GRANT_ADMIN)
                 MESSAGE_ADD(arena, &response, perm, permission_of(arena, &role.permissions[j]));
         rpc_reply(call, &response);
         return;

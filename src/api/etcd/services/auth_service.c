@@ -1,6 +1,9 @@
-/* auth_service.c - the methods of Auth that change something.  etcd's users are our tokens.
+/* auth_service.c - the methods of etcd's Auth service that change users and roles, or turn
+ * authentication on and off.  An etcd user is stored as a Holdfast token (struct auth_token).
  *
- * Each is one command that names only the change, so concurrent changes all take effect. */
+ * Each method writes one log entry that describes only the change, such as "grant this role to this
+ * user" (struct auth_edit).  The handler never reads a user and writes it back, so concurrent
+ * changes do not overwrite each other. */
 #include "../../call.h"
 #include "../../security/password_hasher.h"
 #include "../errors.h"
@@ -25,7 +28,8 @@ static const struct rpc_error bad_name = {
     GRPC_INVALID_ARGUMENT, "a name must have 1 to 128 bytes of UTF-8, without control characters"
 };
 
-/* False: the name cannot be stored, and the call has ended. */
+/* Returns true if `name` is a valid name for a user or role.  If not, ends the call with the error
+ * `otherwise`. */
 static bool check_name(struct call *call, const char *name, struct rpc_error otherwise)
 {
     bool valid = auth_name_storable(slice_text(name));
@@ -48,7 +52,7 @@ static void on_changed(struct call *call)
         rpc_reply_done(call);
 }
 
-/* ---- edits */
+/* ---- Submitting a change, and turning authentication on and off */
 
 static struct rpc_error unmet_condition(enum auth_edit_kind kind)
 {
@@ -89,7 +93,9 @@ void etcd_auth_enable(struct call *call)
     submit(call, (struct auth_edit){ .kind = EDIT_ENABLE });
 }
 
-/* The command is applied in any case, so that `auth enable` can be undone without a restart. */
+/* Reports an error if this node still requires authentication because it runs with --auth.  The
+ * AuthDisable command has been applied even then, so an operator can undo `etcdctl auth enable`
+ * without first restarting the node. */
 static void on_disabled(struct call *call)
 {
     static const struct rpc_error still_required = {
@@ -108,11 +114,13 @@ void etcd_auth_disable(struct call *call)
     call_write(call, command_encode_edit(&(struct auth_edit){ .kind = EDIT_DISABLE }), on_disabled);
 }
 
-/* ---- users */
+/* ---- Users */
 
-/* rpc->state, while a password is hashed. */
+/* The call's state (rpc->state) while a new password is being hashed. */
 struct new_password {
-    struct auth_token user; /* first: the hash is stored here */
+    /* Receives the password's salt and hash.  This field must come first, because the handlers also
+     * use rpc->state as a pointer to it. */
+    struct auth_token user;
     const char *text;
 };
 
@@ -122,7 +130,8 @@ static enum err hash(struct call *call)
     return password_set(&password->user, slice_text(password->text));
 }
 
-/* As in etcd, a password takes precedence over a hash. */
+/* Hashes the password `text` in the background, and then calls `finish`.  As in etcd, the request's
+ * `bcrypt_hash` is ignored if there is a password.  A request with only that hash is refused. */
 static void hash_password(struct call *call, const char *text, const char *bcrypt_hash,
                           void (*finish)(struct call *))
 {
@@ -213,7 +222,7 @@ void etcd_user_revoke(struct call *call)
     edit_roles(call, EDIT_REVOKE_ROLE, request->name, request->role);
 }
 
-/* ---- roles */
+/* ---- Roles */
 
 void etcd_role_add(struct call *call)
 {
@@ -243,7 +252,8 @@ static void edit_permissions(struct call *call, enum auth_edit_kind kind, const 
     edit.permission.scope = given->range_end.len > 0 ? GRANT_RANGE : GRANT_KEY;
     edit.permission.access = accesses[given->permtype];
     edit.permission.key = slice_of_field(given->key);
-    if (!slice_equal(slice_of_field(given->range_end), slice_of("", 1))) /* a NUL: no bound */
+    /* In etcd, a `range_end` of one NUL byte means that the range has no upper bound. */
+    if (!slice_equal(slice_of_field(given->range_end), slice_of("", 1)))
         edit.permission.end = slice_of_field(given->range_end);
     auth_simplify(&edit.permission);
     if (kind == EDIT_GRANT_PERMISSION && auth_covers_no_key(&edit.permission))

@@ -1,8 +1,11 @@
-/* cluster_service.c - members and leadership.  A member's peer URL is its raft address.
+/* cluster_service.c - etcd's methods that list and change the members, and MoveLeader.  What etcd
+ * calls a member's peer URL is its raft address with a scheme in front.
  *
- * To etcd's clients, a learner is a member that waits to be promoted.  One that gets its vote
- * automatically is shown as an unstarted voter until it has the vote: without a name or client URL.
- */
+ * In Holdfast every new member starts as a Raft learner, and normally becomes a voter automatically
+ * once it has caught up.  etcd's clients expect that a learner waits for MemberPromote.  So only a
+ * member that was added with `isLearner` is reported as a learner.  Any other new member is shown
+ * like an etcd voter that has not started yet, without a name or a client URL, until it can
+ * vote. */
 #include "../../call.h"
 #include "../../http_worker.h"
 #include "../../monitoring/node_info.h"
@@ -33,7 +36,7 @@
 #define NO_MEMBER ETCD_ERROR(NOT_FOUND, "member not found")
 #define URL_EXISTS ETCD_ERROR(FAILED_PRECONDITION, "Peer URLs already exists")
 
-/* ---- responses */
+/* ---- Listing the members */
 
 static char *url_of(struct arena *arena, const char *scheme, const char *address)
 {
@@ -102,8 +105,9 @@ static void reply_latest_members(struct call *call)
         reply_local_members(call);
 }
 
-/* Without `linearizable`: the latest list if there is a quorum; otherwise, and for unauthenticated
- * clients, what this node knows. */
+/* A request without `linearizable` must succeed even without a quorum.  The node still tries
+ * briefly to get the latest list, but falls back to its local list.  It uses the local list at once
+ * if it has no leader, or if the client is not authenticated. */
 void etcd_member_list(struct call *call)
 {
     const Etcd__MemberListRequest *request = call->rpc->request;
@@ -116,9 +120,10 @@ void etcd_member_list(struct call *call)
     call_read_members(call, latest ? OP_BARRIER : OP_STATUS, reply_local_members);
 }
 
-/* ---- changes */
+/* ---- Changing the members */
 
-/* True: the call has ended. */
+/* If the membership change in call->op has failed, ends the call with etcd's error and returns
+ * true. */
 static bool change_failed(struct call *call)
 {
     const struct op *op = &call->op;
@@ -138,7 +143,8 @@ static bool change_failed(struct call *call)
     return true;
 }
 
-/* With the leader's configuration, which this node may not have received yet. */
+/* Answers a membership change with the new list of members.  The list is taken from the leader's
+ * reply, because this node may not have received the new configuration yet. */
 static void on_changed(struct call *call)
 {
     const struct configuration *now = call->op.change.configuration;
@@ -152,7 +158,9 @@ static void on_changed(struct call *call)
     reply_members(call, members, n);
 }
 
-/* Takes the address of the change from the first URL.  False: the call has failed. */
+/* Validates the request's peer URL, and stores its address in the call's membership change.
+ * Returns false, and ends the call, if there is not exactly one valid URL or if another member has
+ * the address. */
 static bool take_address(struct call *call, char **urls, size_t n)
 {
     const struct node_cluster *cluster = call->op.cluster;
@@ -180,7 +188,9 @@ static bool take_address(struct call *call, char **urls, size_t n)
     return true;
 }
 
-/* The member that the request names.  NULL: the call has failed. */
+/* Prepares a change of this type for the member that the request names, and returns that member.
+ * Returns NULL, and ends the call, if the member does not exist or the members could not be
+ * read. */
 static const struct node_member *take_member(struct call *call, enum member_change_type type)
 {
     const Etcd__MemberRequest *request = call->rpc->request;
@@ -233,7 +243,8 @@ void etcd_member_promote(struct call *call)
     call_read_members(call, OP_BARRIER, promote);
 }
 
-/* Only the member itself can announce a new address. */
+/* In Holdfast only a member itself can announce a new address.  So MemberUpdate succeeds only if it
+ * names the address that the member already has. */
 static void update(struct call *call)
 {
     static const struct rpc_error restart_instead = {
@@ -256,11 +267,12 @@ void etcd_member_update(struct call *call)
     call_read_members(call, OP_BARRIER, update);
 }
 
-/* ---- the leader */
+/* ---- Transferring leadership */
 
 static void on_leader_moved(struct call *call)
 {
-    /* Clients would repeat the call after UNAVAILABLE, and report only their deadline. */
+    /* Do not send the usual UNAVAILABLE here.  Clients would retry until their deadline, and the
+     * user would never see the reason for the refusal. */
     if (call->op.err == ERR_QUORUM_AT_RISK && call->op.why != NULL)
         rpc_fail(call, (struct rpc_error){ GRPC_FAILED_PRECONDITION, call->op.why });
     else if (!change_failed(call))

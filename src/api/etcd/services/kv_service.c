@@ -1,5 +1,8 @@
-/* kv_service.c - etcd's KV service.  Range is a read (range_read.c); Put, DeleteRange and Txn
- * are compiled to one command (txn_compiler.c); Compact is a command of its own. */
+/* kv_service.c - the handlers of etcd's KV service.
+ *
+ * Range and RangeStream read from the node without a log entry (range_read.c).  Put, DeleteRange
+ * and Txn are each compiled to one command for the log (txn_compiler.c).  Compact has a command of
+ * its own. */
 #include "../../call.h"
 #include "../encoder.h"
 #include "../errors.h"
@@ -21,7 +24,8 @@
 
 #include <src/api/etcd/etcd.pb-c.h>
 
-/* False: the call has failed. */
+/* Fills `range` from the call's RangeRequest.  Returns false, and ends the call, if the request has
+ * no key. */
 static bool set_up_range(struct call *call, struct range_read *range)
 {
     const Etcd__RangeRequest *request = range->request = call->rpc->request;
@@ -43,22 +47,27 @@ void etcd_range(struct call *call)
         response_send(call);
 }
 
-/* ---- RangeStream: a Range with one message for each page.  Only the last one has the header,
- * `count` and `more`, so merging all of them gives the response of a Range. */
+/* ---- RangeStream, which is a Range that sends one message for each page of keys.  Only the last
+ * message has the header, `count` and `more`, so merging all messages gives the response of a
+ * Range. */
 
 struct streaming {
     struct range_read range;
     bool fetching;
 };
 
+/* One message of a RangeStream, which wraps a RangeResponse with the current page of `range`. */
 struct chunk {
     const struct range_read *range;
-    const ProtobufCFieldDescriptor *field; /* that holds the response; NULL while it is measured */
-    Etcd__RangeResponse response;          /* without its items */
-    uint64_t size;                         /* of the response with its items */
+    /* The field of the wrapper that holds `response`.  It is NULL while `size` is computed, so that
+     * the wrapper's bytes are not counted. */
+    const ProtobufCFieldDescriptor *field;
+    /* The RangeResponse without its keys, which are encoded from the page. */
+    Etcd__RangeResponse response;
+    uint64_t size; /* The protobuf size of `response`, including the page's keys. */
 };
 
-/* Only as protobuf: the gateway does not have this method. */
+/* Encodes a struct chunk.  It writes no JSON brackets, because RangeStream exists only in gRPC. */
 static void encode_chunk(struct encoder *encoder, const void *arg)
 {
     const struct chunk *chunk = arg;
@@ -129,7 +138,8 @@ void etcd_range_stream(struct call *call)
         range_measure(call, &streaming->range, on_measured);
 }
 
-/* ---- programs; the node runs a read-only one outside the log */
+/* ---- Put, DeleteRange and Txn.  Each is compiled to a list of operations and submitted as a
+ * write.  If the operations only read, the node runs them without a log entry. */
 
 struct txn_state {
     Etcd__RequestOp request;
@@ -175,9 +185,12 @@ void etcd_delete(struct call *call)
     run(call, (Etcd__RequestOp){ .request_delete_range = call->rpc->request });
 }
 
-/* A compaction makes no revision that a later serializable read could wait for
- * (range_allow_stale), so the response waits until this node has applied it.  With `physical`
- * it also waits for this node's sweep, which may take longer than the default timeout. */
+/* Delays the response to Compact until this node has applied the compaction.  Otherwise the
+ * client's next serializable read could still see the compacted revisions.  (After other writes,
+ * such a read waits for the write's revision, but a compaction creates no revision.)
+ *
+ * With `physical`, the response also waits until this node has deleted the old versions from its
+ * disk, which may take longer than the default timeout. */
 static void on_compacted(struct call *call)
 {
     const Etcd__CompactRequest *request = call->rpc->request;

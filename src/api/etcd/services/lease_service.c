@@ -1,4 +1,6 @@
-/* lease_service.c - etcd's leases are ours, with times in seconds and signed ids. */
+/* lease_service.c - the handlers of etcd's Lease service.  They use the same leases as the REST
+ * API, and convert the units: etcd has TTLs in seconds and signed ids, while the node has
+ * milliseconds and unsigned ids. */
 #include "../../call.h"
 #include "../arena.h"
 #include "../errors.h"
@@ -19,8 +21,9 @@
 #include <src/api/etcd/etcd.pb-c.h>
 
 enum {
-    TTL_MIN_S = 2,       /* as in etcd with its default election timeout */
-    RENEWALS_MAX = 1024, /* in flight for one stream */
+    /* Shorter TTLs are raised to this minimum, as etcd does with its default election timeout. */
+    TTL_MIN_S = 2,
+    RENEWALS_MAX = 1024, /* The most keepalives that one stream may have in flight to the leader. */
 };
 
 static Etcd__LeaseResponse *new_response(struct call *call, int64_t id)
@@ -30,17 +33,21 @@ static Etcd__LeaseResponse *new_response(struct call *call, int64_t id)
     return call->rpc->state = response;
 }
 
-/* The leader has answered, and this node may not yet have applied the writes that it completed. */
+/* Returns the header for a response that came from the leader.  This node may not have applied the
+ * writes that it has already acknowledged, so the revision is raised to that of this worker's
+ * latest write. */
 static Etcd__Header header_after_leader(struct call *call)
 {
     uint64_t revision = rpc_revision(call_node(call)), written = call->worker->written_revision;
     return rpc_header(call, revision > written ? revision : written);
 }
 
-/* ---- grant and revoke */
+/* ---- LeaseGrant and LeaseRevoke */
 
 static void on_granted(struct call *call)
 {
+    /* If the id is taken, the node refuses a grant with a different TTL or owner, and accepts an
+     * identical grant without creating anything.  etcd refuses both. */
     bool differs = call->op.err == ERR_BAD_REQUEST;
     if (!differs && rpc_failed(call, 1))
         return;
@@ -74,14 +81,16 @@ void etcd_lease_revoke(struct call *call)
         call_write(call, command_encode_end_lease((uint64_t)lease->id), rpc_reply_done);
 }
 
-/* ---- keepalives: a client uses one stream for all its leases */
+/* ---- LeaseKeepAlive.  A client renews all its leases on one stream.  Each renewal runs in a child
+ * call, and rpc->state counts the renewals in flight. */
 
 struct renewal {
     struct call *stream;
     int64_t id;
 };
 
-/* A lease that is gone has no time to live. */
+/* Sends the response to one keepalive.  A `ttl_ms` of 0 tells the client that the lease no longer
+ * exists. */
 static void send_renewal(struct call *call, int64_t id, uint64_t ttl_ms)
 {
     Etcd__Header header = header_after_leader(call);
@@ -137,9 +146,12 @@ void etcd_lease_keepalive(struct call *call)
     stream_open(call, &events);
 }
 
-/* ---- the remaining TTL, from the leader, and the keys */
+/* ---- LeaseTimeToLive, which gets the remaining time from the leader, and optionally lists the
+ * lease's keys */
 
-/* A lease's keys have no view that could be measured and then sent, so they are gathered. */
+/* Adds a page of the lease's keys to the response.  Unlike a key range, a lease's keys cannot be
+ * read twice at one revision, to measure and then to stream them.  So they are all collected in
+ * memory. */
 static void on_keys_listed(struct call *call)
 {
     const struct list_result *page = &call->op.lease.keys;
@@ -200,7 +212,7 @@ void etcd_lease_ttl(struct call *call)
         call_query_ttl(call, (uint64_t)lease->id, on_ttl_read);
 }
 
-/* ---- the list */
+/* ---- LeaseLeases, which lists the leases */
 
 static void on_listed(struct call *call)
 {

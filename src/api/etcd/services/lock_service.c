@@ -1,7 +1,9 @@
-/* lock_service.c - the Lock and Election services.
+/* lock_service.c - the handlers of etcd's Lock and Election services.  In this file, a "leader" is
+ * the client that has won such an election, and not the Raft leader.
  *
- * Both follow the recipe of etcd's client library, so they exclude its users, too: each candidate
- * has the key NAME/LEASE, and the oldest key wins.  lock_queue.h does the waiting. */
+ * Both services work alike.  Each candidate writes the key NAME/LEASE, and the candidate with the
+ * oldest key holds the lock or leads.  etcd's client library implements locks with the same keys,
+ * so its locks and these exclude each other.  lock_queue.c does the waiting. */
 #include "../../call.h"
 #include "../../lock_queue.h"
 #include "../../respond.h"
@@ -30,17 +32,23 @@
 
 enum {
     NAME_MAX_SIZE = KEY_SIZE_MAX - LOCK_KEY_SUFFIX_MAX,
-    DEFAULT_TTL_MS = 60 * 1000, /* of the lease for a candidate without one */
+    /* A candidate that names no lease gets a new lease with this time to live. */
+    DEFAULT_TTL_MS = 60 * 1000,
 };
 
-/* Of Leader and Observe. */
+/* The state of a Leader or Observe call, which reports the current winner of an election. */
 struct observer {
-    Etcd__RangeRequest oldest; /* selects the oldest candidate */
+    /* The request that finds the winner: it sorts the candidates' keys by create revision, with a
+     * limit of 1. */
+    Etcd__RangeRequest oldest;
     struct range_read candidates;
-    void (*done)(struct call *call, Etcd__LeaderResponse *leader /* NULL: there is none */);
+    /* Receives the result of read_leader.  `leader` is NULL if the election has no candidate. */
+    void (*done)(struct call *call, Etcd__LeaderResponse *leader);
     struct watch_cursor watch;
-    int64_t sent_revision; /* the mod_revision that was sent last */
-    bool busy;             /* an operation is in flight */
+    /* The mod_revision of the winner's key in the last response.  Observe sends again only when it
+     * changes. */
+    int64_t sent_revision;
+    bool busy; /* True while a read of the candidates or a watch on them is in flight. */
 };
 
 static ProtobufCBinaryData name_with(struct call *call, ProtobufCBinaryData name, char last)
@@ -50,7 +58,7 @@ static ProtobufCBinaryData name_with(struct call *call, ProtobufCBinaryData name
     return field_of(slice_of(bytes, name.len + 1));
 }
 
-/* False: the call has failed. */
+/* Returns false, and ends the call, if the lock's name is too long to form a key. */
 static bool check_request(struct call *call)
 {
     const Etcd__LockRequest *request = call->rpc->request;
@@ -62,7 +70,8 @@ static bool check_request(struct call *call)
 
 /* ---- Lock and Campaign */
 
-/* A candidate that gives up must not block later candidates until its lease expires. */
+/* Handles any failure of a waiting call.  It deletes the candidate's key, which would otherwise
+ * block later candidates until its lease expires. */
 static void give_up(struct call *call, struct rpc_error error)
 {
     lock_queue_abandon(call);
@@ -98,7 +107,8 @@ static void on_waited(struct call *call, enum lock_wait_result result)
         call_fail_op(call);
 }
 
-/* After the grant of a lease, if one was needed. */
+/* Puts the candidate into the lock's queue.  If the request named no lease, this function runs as
+ * the completion callback of the write that granted a new lease. */
 static void enqueue(struct call *call)
 {
     const Etcd__LockRequest *request = call->rpc->request;
@@ -127,7 +137,7 @@ void etcd_lock(struct call *call)
 
 /* ---- Unlock, Proclaim and Resign */
 
-/* False: the call has failed. */
+/* Returns false, and ends the call, if the key is empty or the key or value is too large. */
 static bool check_key(struct call *call, ProtobufCBinaryData key, size_t value_size)
 {
     bool valid = key.len > 0 && key.len <= KEY_SIZE_MAX && value_size <= VALUE_SIZE_MAX;
@@ -144,6 +154,8 @@ void etcd_unlock(struct call *call)
         call_write(call, command_encode_program(&op, 1), rpc_reply_done);
 }
 
+/* Sets or deletes the key that the request names as the leader's, but only if the key still has the
+ * create revision with which the client won the election. */
 static void write_as_leader(struct call *call, enum kv_op_type type, void (*finish)(struct call *))
 {
     const Etcd__ProclaimRequest *request = call->rpc->request;
@@ -197,7 +209,8 @@ static void clear_observer(void *observer)
     range_clear(&((struct observer *)observer)->candidates);
 }
 
-/* NULL: the call has failed. */
+/* Creates the call's state.  Returns NULL, and ends the call, if the election's name is too
+ * long. */
 static struct observer *observer_new(struct call *call)
 {
     const Etcd__LockRequest *request = call->rpc->request;
@@ -205,6 +218,7 @@ static struct observer *observer_new(struct call *call)
         return NULL;
     struct observer *observer = rpc_state(call, sizeof *observer);
     call->rpc->clear_state = clear_observer;
+    /* The range from NAME/ up to NAME0 has exactly the keys with the prefix NAME/. */
     observer->watch.lower = slice_of_field(name_with(call, request->name, '/'));
     observer->watch.upper = slice_of_field(name_with(call, request->name, '/' + 1));
     observer->watch.keys_only = true;
@@ -233,7 +247,8 @@ static void on_leader_read(struct call *call)
     }
 }
 
-/* In the view `watch.next`; at first, at the latest revision. */
+/* Finds the election's winner, and passes it to `done`.  The first read uses the latest revision.
+ * Later reads use the revision that on_candidates_changed has stored in observer->watch.next. */
 static void read_leader(struct call *call, void (*done)(struct call *, Etcd__LeaderResponse *))
 {
     struct observer *observer = call->rpc->state;
@@ -260,7 +275,8 @@ void etcd_leader(struct call *call)
         read_leader(call, reply_leader);
 }
 
-/* An observer reads the candidates at each revision that changed them, so it misses no leader. */
+/* Schedules a read of the winner at the first revision that has changed a candidate.  Observe steps
+ * through such revisions one at a time, so that it reports even a short-lived winner. */
 static void on_candidates_changed(struct call *call)
 {
     struct observer *observer = call->rpc->state;
@@ -272,7 +288,8 @@ static void on_candidates_changed(struct call *call)
         return;
     }
     observer->watch.next = kv_view_at(first.item.revision);
-    op_clear_result(&call->op); /* the client may be slow */
+    /* Free the changes now, because the next read waits until the client has read its messages. */
+    op_clear_result(&call->op);
     observer->busy = false;
     stream_wake(call);
 }

@@ -1,4 +1,6 @@
-/* maintenance_service.c - the status, alarms, hashes and health of this node. */
+/* maintenance_service.c - most of etcd's Maintenance service, and gRPC's health service.  These
+ * methods concern only the node that receives the call: its status, alarms, files, hashes and
+ * health. */
 #include "../../call.h"
 #include "../arena.h"
 #include "../errors.h"
@@ -26,7 +28,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-/* ---- status and alarms */
+/* ---- Status and alarms */
 
 static bool is_raised(const struct node_status *node, Etcd__AlarmType type)
 {
@@ -76,7 +78,8 @@ void etcd_status(struct call *call)
     call_submit(call, OP_STATUS, reply_status);
 }
 
-/* An alarm ends with its cause, so one that is raised cannot be disarmed. */
+/* Holdfast's alarms are not stored: an alarm is raised exactly while its cause exists.  So a
+ * client's request to disarm a raised alarm fails with one of these errors. */
 static const struct rpc_error cannot_disarm[] = {
     [ETCD__ALARM_TYPE__NOSPACE] = { GRPC_FAILED_PRECONDITION,
                                     "the alarm NOSPACE ends by itself once there is space: delete "
@@ -130,7 +133,7 @@ void etcd_downgrade(struct call *call)
                                        "of etcd: docs/ETCD.md says how to move the data back" });
 }
 
-/* ---- defragmentation */
+/* ---- Defragmentation */
 
 static void reply_defragmented(struct call *call)
 {
@@ -152,7 +155,8 @@ void etcd_defragment(struct call *call)
     call_read_available(call, begin_defragmenting);
 }
 
-/* ---- hashes: equal on all members, but not equal to etcd's */
+/* ---- Hashes.  Members with the same data return the same hash, but not the hash that etcd would
+ * compute. */
 
 static void reply_digest(struct call *call)
 {
@@ -169,8 +173,8 @@ void etcd_hash(struct call *call)
 
 struct hashing {
     uint64_t hash;
-    uint64_t latest;   /* the store's revision at the start */
-    uint64_t revision; /* the one that is hashed */
+    uint64_t latest;   /* The node's revision when the call began, for the response's header. */
+    uint64_t revision; /* The revision at which the keys are read and hashed. */
 };
 
 static void hash_page(struct call *call)
@@ -204,7 +208,8 @@ static void begin_hashing(struct call *call)
     hashing->hash = 1;
     hashing->latest = call->node.revision;
     hashing->revision = request->revision > 0 ? (uint64_t)request->revision : hashing->latest;
-    call->parameters.consistency = CONSISTENCY_STALE; /* that revision does not change */
+    /* The data at a fixed revision never changes, so the reads need no check with the leader. */
+    call->parameters.consistency = CONSISTENCY_STALE;
     if (hashing->revision > hashing->latest)
         rpc_fail(call, error_of(ERR_OUT_OF_RANGE, NULL));
     else
@@ -217,10 +222,11 @@ void etcd_hash_keys(struct call *call)
     call_read_available(call, begin_hashing);
 }
 
-/* ---- gRPC's health service.  The server as a whole, whose name is empty, is serving if /readyz
- * passes.  The other two names are those that Kubernetes suggests for its probes. */
+/* ---- gRPC's health service.  The service name "" stands for the whole server, which is SERVING if
+ * /readyz would succeed.  "readiness" means the same, and "liveness" is always SERVING.  Kubernetes
+ * suggests these two names for its probes. */
 
-enum { HEALTH_CHECK_MS = 1000 }; /* how often Watch looks for a change */
+enum { HEALTH_CHECK_MS = 1000 }; /* How often the health service's Watch looks for a change. */
 
 static Etcd__HealthResponse__Status health_of_service(const char *service,
                                                       const struct node_status *node)
@@ -233,7 +239,8 @@ static Etcd__HealthResponse__Status health_of_service(const char *service,
                                                      : ETCD__HEALTH_RESPONSE__STATUS__NOT_SERVING;
 }
 
-/* Check ends after the first message.  Watch sends each change, until the node stops. */
+/* Sends the health status if it differs from the status that was sent last.  The method Check ends
+ * after the first message, while Watch keeps polling. */
 static void send_health(struct call *call)
 {
     const Etcd__HealthRequest *request = call->rpc->request;
@@ -263,7 +270,8 @@ void etcd_health_watch(struct call *call)
     call_submit(call, OP_STATUS, open_health_stream);
 }
 
-/* As a stream of one message, because rpc_reply would add a header. */
+/* Check is answered as a stream of one message, because rpc_reply would add etcd's response header,
+ * which gRPC's health response does not have. */
 void etcd_health(struct call *call)
 {
     const Etcd__HealthRequest *request = call->rpc->request;

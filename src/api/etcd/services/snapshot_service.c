@@ -1,5 +1,8 @@
-/* snapshot_service.c - a backup for etcd's clients: the file of GET /snapshot, followed by its
- * SHA-256, which they require.  The call's op describes the snapshot; a child reads its chunks. */
+/* snapshot_service.c - etcd's Snapshot method, which `etcdctl snapshot save` calls.  It streams the
+ * same backup file as GET /snapshot, followed by the file's SHA-256, which etcd's clients require.
+ *
+ * The call first opens a backup on the node, and keeps the backup's id and size in call->op.  Each
+ * chunk is then read by a child call, whenever the client is ready for more. */
 #include "../../call.h"
 #include "../errors.h"
 #include "../etcd_api.h"
@@ -107,7 +110,8 @@ static void on_read_barrier(struct call *call)
         call_submit(call, OP_BACKUP_OPEN, on_snapshot_created);
 }
 
-/* As in etcd, a node without a leader sends its local state: backups matter most in an outage. */
+/* The backup has all committed writes if there is a leader.  Without a leader, the node sends its
+ * local state, as etcd does, because backups matter most during an outage. */
 void etcd_snapshot(struct call *call)
 {
     call_read_available(call, on_read_barrier);

@@ -1,14 +1,21 @@
-/* watch_service.c - Watch: many watchers on one stream.
+/* watch_service.c - etcd's Watch method.  A client creates and cancels many *watchers* on one
+ * stream, and each watcher reports the changes in one key range.
  *
- * Each watcher is a cursor into the history with an operation of its own.  While the client is
- * behind, changes are dropped and the cursor stays, so a slow client holds no memory.  A response
- * has only whole revisions, because clients resume after the last event that they got.
+ * A watcher is a cursor into the stored history of changes.  It asks the node for the next page of
+ * changes, sends them as events, and asks again.  If the client has not read its earlier responses,
+ * the page is dropped and the cursor moves back, so a slow client costs no memory.  Such a watcher
+ * is *stalled*, and reads the same changes again later.
  *
- * A revision that takes several pages is read twice: without values for its size, then to send it
- * as the client reads.  Meanwhile that watcher is the stream's *sender*, and all others wait.
+ * A response contains only whole revisions, because a client that reconnects resumes after the
+ * revision of its last event.  A revision that is larger than a page is therefore read twice: first
+ * without values, because gRPC needs the message's size in advance, and then page by page to send
+ * it.  Meanwhile that watcher is the stream's *sender*, and nothing else may be sent.
  *
- * A progress response at revision R promises that every watcher has all events up to R, and none
- * beyond.  So later events are held back until all watchers have passed R. */
+ * A client may ask for a *progress response*.  One with revision R promises that every watcher has
+ * sent all events up to R, and no later event.  For example, with R = 10:
+ *
+ *     watcher A has sent up to revision 7      it is *lagging*, and must send 8 to 10 first
+ *     watcher B finds an event at revision 11  it is *held* until the progress response is sent */
 #include "../../call.h"
 #include "../arena.h"
 #include "../encoder.h"
@@ -32,8 +39,9 @@
 
 enum {
     NO_WATCHER = -1,
-    RESUMED_MAX = 16,    /* stalled watchers that resume at a time */
-    HEAD_SIZE_MAX = 128, /* of a response without its events */
+    /* The most stalled watchers (see struct watcher) that may reread their changes at once. */
+    RESUMED_MAX = 16,
+    HEAD_SIZE_MAX = 128, /* An upper bound on the bytes of a WatchResponse without its events. */
     DENIAL_TEXT_MAX = 128,
     FRAGMENT_BYTES = 1024 * 1024,
 };
@@ -41,49 +49,74 @@ enum {
 struct event_format {
     int64_t watch_id;
     bool no_puts, no_deletes;
-    bool fragments; /* a response may be split into several */
+    /* True if the client allows a large response to be split into several messages. */
+    bool fragments;
 };
 
-/* The events of one response, which may come from several pages. */
+/* The events of one WatchResponse.  They may come from several pages of changes. */
 struct event_batch {
-    uint64_t end;          /* it has the events before this revision */
-    uint64_t n, bytes;     /* that are not sent yet; see event_size */
-    uint64_t message_size; /* of the message that is under way; 0: none is */
+    uint64_t end;      /* The response has only events with a revision below `end`. */
+    uint64_t n, bytes; /* The number of events that are not sent yet, and their size in protobuf. */
+    /* The total size of the message that is partly sent, or 0 between messages. */
+    uint64_t message_size;
 };
 
 struct watcher {
     RB_ENTRY(watcher) by_id;
     TAILQ_ENTRY(watcher) link;
-    struct watchers *list; /* in which it waits without an operation; or NULL */
+    /* The stream's list `stalled` or `held` while the watcher waits there, and otherwise NULL.  A
+     * watcher is stalled if it had to drop its changes because the stream could not send them. */
+    struct watchers *list;
+    /* `stream` is the client's Watch call.  `call` is its child, which reads this watcher's
+     * changes. */
     struct call *stream, *call;
     struct event_format format;
-    uint64_t next;      /* all events before this revision were sent */
-    uint64_t future;    /* the start revision, if it was in the future at creation */
-    uint64_t notify_ms; /* when its next progress notification is due, if it `notifies` */
+    uint64_t next; /* All events before this revision have been sent. */
+    /* The requested start revision if the node had not reached it at the watcher's creation, and
+     * otherwise 0. */
+    uint64_t future;
+    /* When the next periodic progress notification is due, if the client asked for those
+     * (`notifies`). */
+    uint64_t notify_ms;
+    /* `resumed` is true while a stalled watcher rereads its changes. */
     bool notifies, resumed;
-    bool has_own_id; /* the client has chosen it */
+    bool has_own_id; /* True if the client has chosen the watch id. */
     struct watch_cursor watch;
-    struct kv_position read_from; /* of its latest operation */
-    size_t cost;                  /* reserved for the watcher itself */
+    /* Where the latest read of changes began, so that the read can be repeated. */
+    struct kv_position read_from;
+    size_t cost; /* The bytes of memory that are reserved for this watcher, with rpc_reserve. */
+    /* Stores the two keys that watch.lower and watch.upper point to. */
     unsigned char bounds[];
 };
 TAILQ_HEAD(watchers, watcher);
 RB_HEAD(watcher_tree, watcher);
 
+/* The state of one Watch stream (rpc->state). */
 struct watching {
     struct watcher_tree all;
     int64_t next_id;
-    struct rpc_error no_identity; /* for a new watcher, if the stream's credential is not valid */
-    bool busy;                    /* a request is being served; the next one waits */
-    uint64_t sent;                /* the highest revision that a response had */
-    uint64_t progress;            /* R; 0: no progress response is due */
-    size_t n_lagging;             /* watchers that have not passed R */
-    struct watchers stalled;      /* until the client catches up */
-    struct watchers held;         /* until the progress response is sent */
+    /* The error that a new watcher gets if the stream's credential is not valid. */
+    struct rpc_error no_identity;
+    /* True while a request to create a watcher or for a progress response is being served.  The
+     * client's next request waits meanwhile. */
+    bool busy;
+    uint64_t sent; /* The highest revision in the header of any response so far. */
+    /* The revision of the progress response that the client is waiting for, or 0 if there is
+     * none. */
+    uint64_t progress;
+    /* The number of watchers that have not yet sent all events up to `progress`. */
+    size_t n_lagging;
+    struct watchers stalled; /* The watchers that wait until the stream can send again. */
+    /* The watchers whose next event is after `progress`.  They wait until the progress response is
+     * sent. */
+    struct watchers held;
     unsigned n_resumed;
-    struct watcher *sender;   /* or NULL */
-    struct event_batch batch; /* the sender's revision */
-    struct watcher *created;  /* its confirmation waits for the sender; or NULL */
+    /* The watcher that is sending a revision of several pages, or NULL.  No other watcher may send
+     * meanwhile. */
+    struct watcher *sender;
+    struct event_batch batch; /* The events of the response that is being measured or sent. */
+    /* A new watcher whose "created" response must wait until `sender` has finished, or NULL. */
+    struct watcher *created;
 };
 
 static int compare_ids(const struct watcher *a, const struct watcher *b)
@@ -115,7 +148,8 @@ static void respond(struct call *call, uint64_t revision, Etcd__WatchResponse re
     stream_send(call, &response);
 }
 
-/* How Go prints the error of a denied call; clients compare the whole text. */
+/* Formats an error in `out` as Go's gRPC library prints it, and returns `out`.  etcd uses that text
+ * as a watcher's `cancel_reason`, and clients compare it exactly. */
 static char *denial_text(struct rpc_error error, char out[DENIAL_TEXT_MAX])
 {
     const char *code = error.code == GRPC_PERMISSION_DENIED ? "PermissionDenied"
@@ -134,16 +168,18 @@ static void refuse(struct call *call, const char *why)
                                    .cancel_reason = field_of_text(why) });
 }
 
-/* ---- a batch of events is one message that is sent page by page, or, for a client that accepts
- * fragments, several messages */
+/* ---- Encoding events.  The events of one response are sent as one message, page by page.  If the
+ * client accepts fragments, they are sent as several messages instead. */
 
-/* Consecutive events of one page and one message. */
+/* The events that one stream_write sends.  They are consecutive, come from one page of changes, and
+ * belong to one message. */
 struct piece {
     const struct event_format *format;
     const struct kv_page *changes;
-    size_t from; /* in `changes` */
+    size_t from; /* The byte offset in `changes` at which the events begin. */
     uint64_t n, bytes;
-    const Etcd__WatchResponse *head; /* NULL: the message has begun */
+    /* The message's other fields if this piece begins the message, and otherwise NULL. */
+    const Etcd__WatchResponse *head;
     bool ends_message;
 };
 
@@ -156,7 +192,8 @@ static bool next_event(const struct event_format *format, const struct kv_page *
     return false;
 }
 
-/* The revision of the first change that passes the filters, or UINT64_MAX if none does. */
+/* Returns the revision of the first change that passes the watcher's filters, or UINT64_MAX if none
+ * does. */
 static uint64_t events_first_revision(const struct event_format *format,
                                       const struct kv_page *changes)
 {
@@ -164,7 +201,8 @@ static uint64_t events_first_revision(const struct event_format *format,
     return next_event(format, changes, &(size_t){ 0 }, &change) ? change.item.revision : UINT64_MAX;
 }
 
-/* Extends a piece over the events before revision `end`.  Returns where it ends in the page. */
+/* Adds events to `piece` until it reaches revision `end`, `bytes_max` or the end of the page.
+ * Returns the byte offset in the page at which the next piece begins. */
 static size_t measure_piece(struct piece *piece, uint64_t end, uint64_t bytes_max)
 {
     struct kv_change change;
@@ -179,7 +217,8 @@ static size_t measure_piece(struct piece *piece, uint64_t end, uint64_t bytes_ma
     return to;
 }
 
-/* Adds a page to `n` and `bytes`.  It needs no values. */
+/* Adds the events of one page to batch->n and batch->bytes.  The page may have been read without
+ * values. */
 static void events_measure(const struct event_format *format, const struct kv_page *changes,
                            struct event_batch *batch)
 {
@@ -229,8 +268,9 @@ static void send_piece(struct call *stream, struct piece piece, struct event_bat
         batch->message_size = 0;
 }
 
-/* Sends the next page of a batch that was measured.  Until `n` is 0, nothing else may be sent on
- * the stream.  If the events are not those that were measured, the stream fails. */
+/* Sends the events of one page, which events_measure has already added to `batch`.  Nothing else
+ * may be sent on the stream until batch->n is 0.  The stream fails if the events no longer have the
+ * measured size. */
 static void events_send(struct call *stream, const struct event_format *format,
                         const struct kv_page *changes, struct event_batch *batch)
 {
@@ -239,7 +279,8 @@ static void events_send(struct call *stream, const struct event_format *format,
         at = measure_piece(&piece, batch->end, format->fragments ? FRAGMENT_BYTES : UINT64_MAX);
         if (piece.n == 0)
             return;
-        /* A sweep since measuring may have removed the previous versions. */
+        /* A compaction since the measuring may have removed the events' previous values.  The
+         * message could then not have the size that was announced. */
         if (piece.n > batch->n || piece.bytes > batch->bytes ||
             (piece.n == batch->n && piece.bytes != batch->bytes)) {
             rpc_fail(stream, ETCD_VIEW_CHANGED);
@@ -249,8 +290,10 @@ static void events_send(struct call *stream, const struct event_format *format,
     }
 }
 
-/* ---- a watcher's state */
+/* ---- Advancing and ending a watcher */
 
+/* Records that the watcher has sent all events before revision `next`.  If a progress response was
+ * waiting only for this watcher, wakes the stream to send that response. */
 static void advance(struct watcher *watcher, uint64_t next)
 {
     struct watching *watching = watching_of(watcher);
@@ -269,7 +312,8 @@ static void move_to_list(struct watcher *watcher, struct watchers *list)
         TAILQ_INSERT_TAIL(list, watcher, link);
 }
 
-/* The watcher has processed its changes, so another stalled watcher may read. */
+/* Records that a formerly stalled watcher has finished rereading its changes.  At most RESUMED_MAX
+ * watchers reread at once, so the stream is woken to resume another. */
 static void end_resumption(struct watcher *watcher)
 {
     if (!watcher->resumed)
@@ -294,17 +338,22 @@ static void cancel(struct watcher *watcher, Etcd__WatchResponse response)
     response.canceled = true;
     response.watch_id = response.created ? NO_WATCHER : watcher->format.watch_id;
     uint64_t revision = rpc_revision(worker_node_status(watcher->call->worker));
-    /* After a compaction, a client that resumed from the header would skip the lost events. */
+    /* If the watcher is cancelled because its events were compacted, the header has revision 0.  A
+     * client that resumed from the current revision would silently skip the lost events. */
     respond(watcher->stream, response.compact_revision != 0 ? 0 : revision, response);
     drop(watcher);
 }
 
-/* A refusal concerns this watcher; with any other error the client should try another node. */
+/* Handles an error from the node.  A compaction or a denial of access cancels only this watcher.
+ * Any other error closes the whole stream, so that the client reconnects, perhaps to another
+ * node. */
 static void fail(struct watcher *watcher, enum err err, bool is_new)
 {
     Etcd__WatchResponse response = { .created = is_new };
     struct rpc_error no_identity = watching_of(watcher)->no_identity;
-    /* A node that had not seen `auth enable` yet has ignored the token: it needs a new stream. */
+    /* If the stream was opened before this node knew that authentication is enabled, the client's
+     * token was never read.  The token may be valid, so close the stream, and let the client open a
+     * new one. */
     bool ignored_token = watcher->call->op.credential.kind == CREDENTIAL_UNCHECKED &&
                          no_identity.code == GRPC_UNAUTHENTICATED;
     char text[DENIAL_TEXT_MAX];
@@ -321,7 +370,7 @@ static void fail(struct watcher *watcher, enum err err, bool is_new)
     cancel(watcher, response);
 }
 
-/* ---- events */
+/* ---- Reading and sending changes */
 
 static void on_changes(struct call *call);
 
@@ -362,8 +411,9 @@ static void begin_batch(struct watcher *watcher, uint64_t end)
     watching->sent = max_u64(watching->sent, end - 1);
 }
 
-/* Sends as much of the page as may be sent now; its first event is of revision `first`.  Returns
- * the revision to continue at. */
+/* Sends as many of the page's events as may be sent now.  `first` is the revision of the first
+ * event.  Returns the revision from which the watcher must read next, which is `first` if nothing
+ * was sent. */
 static uint64_t deliver(struct watcher *watcher, const struct kv_page *changes, uint64_t first)
 {
     struct watching *watching = watching_of(watcher);
@@ -377,7 +427,9 @@ static uint64_t deliver(struct watcher *watcher, const struct kv_page *changes, 
         move_to_list(watcher, &watching->held);
         return first;
     }
-    if (first == end) { /* the page ends inside this revision */
+    /* The revision does not fit into one page.  Measure it without values, and then send it page by
+     * page. */
+    if (first == end) {
         begin_batch(watcher, first + 1);
         watching->sender = watcher;
         watcher->watch.keys_only = true;
@@ -393,7 +445,8 @@ static uint64_t deliver(struct watcher *watcher, const struct kv_page *changes, 
     return end;
 }
 
-/* One for each interval without events, however many changes the filters have dropped. */
+/* Sends a periodic progress notification if the watcher has had no event for a whole interval.
+ * Changes that the watcher's filters have dropped neither cause nor postpone a notification. */
 static void notify(struct watcher *watcher)
 {
     const struct watching *watching = watching_of(watcher);
@@ -407,7 +460,7 @@ static void notify(struct watcher *watcher)
                 (Etcd__WatchResponse){ .watch_id = watcher->format.watch_id });
 }
 
-/* ---- the sender */
+/* ---- Sending a revision that is larger than one page */
 
 static void end_sending(struct watcher *watcher)
 {
@@ -416,7 +469,8 @@ static void end_sending(struct watcher *watcher)
     stream_wake(watcher->stream);
 }
 
-/* These two return false if the watcher must not read on now. */
+/* Adds a page of a large revision to the response's size.  After the last page, moves the cursor
+ * back to read the revision again with its values.  Returns false if the watcher was cancelled. */
 static bool on_page_measured(struct watcher *watcher, const struct kv_page *changes)
 {
     struct event_batch *batch = &watching_of(watcher)->batch;
@@ -436,6 +490,8 @@ static bool on_page_measured(struct watcher *watcher, const struct kv_page *chan
     return true;
 }
 
+/* Sends a page of a large revision.  Returns false if the watcher must not read the next page yet;
+ * on_ready continues it later. */
 static bool on_page_to_send(struct watcher *watcher, const struct kv_page *changes)
 {
     struct event_batch *batch = &watching_of(watcher)->batch;
@@ -455,19 +511,24 @@ static bool on_page_to_send(struct watcher *watcher, const struct kv_page *chang
     return true;
 }
 
-/* ---- a completed read */
+/* ---- Handling a completed read */
 
 static void on_read_failed(struct watcher *watcher, enum err err)
 {
     struct watching *watching = watching_of(watcher);
     bool is_refusal = err == ERR_COMPACTED || err == ERR_FORBIDDEN;
-    if (watching->sender == watcher && watcher->watch.keys_only) /* nothing is sent yet */
+    /* The watcher was still measuring its large revision, so no message is partly sent. */
+    if (watching->sender == watcher && watcher->watch.keys_only)
         end_sending(watcher);
     if (watching->sender == NULL || !is_refusal) {
         fail(watcher, err, false);
-    } else if (watching->sender == watcher) { /* the client will resume, and be refused then */
+    } else if (watching->sender == watcher) {
+        /* This watcher's message is partly sent, so no cancel response can follow.  Close the
+         * stream; the client gets the real error when it resumes the watch. */
         rpc_fail(watcher->stream, ETCD_VIEW_CHANGED);
-    } else { /* it will read again, and be refused again */
+    } else {
+        /* Another watcher's message is partly sent, so the cancel response must wait.  This watcher
+         * repeats its read later, and gets the same error then. */
         watcher->watch.next = watcher->read_from;
         end_resumption(watcher);
         move_to_list(watcher, &watching->stalled);
@@ -493,7 +554,8 @@ static void on_changes(struct call *call)
         on_read_failed(watcher, call->op.err);
         return;
     }
-    struct kv_page changes = call->op.watch.changes; /* a stalled watcher must not hold it */
+    /* Take the page out of call->op, so that it is freed even if the watcher now has to wait. */
+    struct kv_page changes = call->op.watch.changes;
     call->op.watch.changes = (struct kv_page){ 0 };
     bool reads_on = watching_of(watcher)->sender != watcher ? on_page(watcher, &changes)
                     : watcher->watch.keys_only              ? on_page_measured(watcher, &changes)
@@ -503,8 +565,9 @@ static void on_changes(struct call *call)
         read_changes(watcher);
 }
 
-/* ---- creating: a read for the current revision, then a first read of changes, which checks the
- * permission */
+/* ---- Creating a watcher.  The node first reports its current revision.  Then the watcher reads
+ * changes once, which makes the node check the permission.  Only then does the client get the
+ * "created" response. */
 
 static void on_first_read(struct call *call)
 {
@@ -519,7 +582,8 @@ static void on_first_read(struct call *call)
         fail(watcher, call->op.err, true);
         return;
     }
-    watching->next_id += !watcher->has_own_id; /* a refused watcher uses up no id */
+    /* As in etcd, an automatic id is used up only by a watcher that is accepted. */
+    watching->next_id += !watcher->has_own_id;
     postpone_notification(watcher);
     watcher->stream->op.credential.is_confirmed |= call->op.credential.is_confirmed;
     respond(watcher->stream, call->node.revision,
@@ -553,13 +617,16 @@ static struct watcher *new_watcher(struct call *call, const Etcd__WatchCreate *r
     size_t size = sizeof(struct watcher) + lower.size + upper.size + 1;
     struct call *child = stream_child(call, size);
     struct watcher *watcher = child->ctx;
-    child->op.credential.is_confirmed = false; /* an old password gets no new watchers */
+    /* Make the node check the token's secret again.  After a change of the password, existing
+     * watchers continue, but the old token must not create new ones. */
+    child->op.credential.is_confirmed = false;
     watcher->stream = call;
     watcher->call = child;
     watcher->cost = size + sizeof *child;
     slice_copy(slice_copy(watcher->bounds, lower), upper);
     watcher->watch.lower = slice_of(watcher->bounds, lower.size);
-    /* The range of a single key is [key, key + NUL). */
+    /* A single key is watched as the range [key, key + NUL).  The NUL is the zeroed last byte of
+     * `bounds`. */
     watcher->watch.upper = slice_of(watcher->bounds + lower.size, upper.size + !range.ranged);
     arena_clear(&arena);
     watcher->next = (uint64_t)request->start_revision;
@@ -607,7 +674,7 @@ static void create(struct call *call, const Etcd__WatchCreate *request)
         fail(watcher, ERR_OVERLOADED, true);
 }
 
-/* ---- progress */
+/* ---- Progress responses that the client has requested */
 
 static bool any_starts_after(struct watching *watching, uint64_t revision)
 {
@@ -618,8 +685,12 @@ static bool any_starts_after(struct watching *watching, uint64_t revision)
     return false;
 }
 
-/* Clients resume after the revision of a progress response.  So, as in etcd, there is no response
- * while this node is behind the start of a watcher. */
+/* Chooses the revision of a progress response, and starts waiting for the watchers that have not
+ * reached it.
+ *
+ * A client that reconnects resumes all its watchers after that revision, so a watcher with a later
+ * start revision would then get events from before its start.  As in etcd, the request gets no
+ * response in that case. */
 static void begin_progress(struct call *call)
 {
     struct watching *watching = call->rpc->state;
@@ -636,6 +707,8 @@ static void begin_progress(struct call *call)
     RB_FOREACH (watcher, watcher_tree, &watching->all) {
         if (watcher->next > watching->progress)
             continue;
+        /* The watcher's read may be waiting for a change that never comes.  Cancelling the read
+         * makes the node return it, with the cursor at the latest revision. */
         watching->n_lagging++;
         atomic_store_explicit(&watcher->call->op.cancelled, true, memory_order_relaxed);
     }
@@ -654,7 +727,7 @@ static void end_progress(struct call *call)
         move_to_list(TAILQ_FIRST(&watching->held), &watching->stalled);
 }
 
-/* ---- the stream */
+/* ---- The client's requests */
 
 static void serve(struct call *call, const Etcd__WatchRequest *request)
 {
@@ -703,8 +776,10 @@ static void on_closed(struct call *call)
         drop(RB_ROOT(&watching->all));
 }
 
-/* ---- a stream without a valid identity.  Libraries take a failed stream for a lost connection,
- * and retry silently.  So, as in etcd, it stays open and each watcher is refused. */
+/* ---- A stream without a valid credential
+ *
+ * Client libraries take a failed stream for a lost connection, and retry without showing the error.
+ * So, as in etcd, the stream stays open, and each watcher is refused with its own response. */
 
 static void refuse_all(struct call *call)
 {
@@ -716,7 +791,9 @@ static void refuse_all(struct call *call)
     while ((request = stream_receive(call)) != NULL)
         if (request->create_request != NULL)
             refuse(call, denial_text(watching->no_identity, text));
-    if (call->rpc->reserved > 0) /* a large request would stay in memory */
+    /* Only a large first message reserves memory, and it stays allocated until the stream ends.  An
+     * unauthenticated client must not hold that memory, so the stream is closed. */
+    if (call->rpc->reserved > 0)
         rpc_fail(call, watching->no_identity);
 }
 
