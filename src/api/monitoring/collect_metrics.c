@@ -71,7 +71,8 @@ static void visit_main(struct call *call);
 static void visit_worker(struct call *call)
 {
     struct collected *collected = call->ctx;
-    struct worker *worker = &call->worker->api->workers[collected->next_worker++];
+    struct worker *worker = &call->worker->api->workers[collected->next_worker];
+    collected->next_worker++;
     add_worker(collected, worker);
     call_to_main(call, worker, visit_main);
 }
@@ -115,7 +116,8 @@ static void on_node_status(struct call *call)
 
 void metrics_collect(struct call *call, void (*finish)(struct call *call))
 {
-    struct collected *collected = call->ctx = memory_new(sizeof *collected);
+    struct collected *collected = memory_new(sizeof *collected);
+    call->ctx = collected;
     collected->finish = finish;
     call->op.stats = &collected->node;
     call->op.cluster = &collected->cluster;

@@ -40,7 +40,8 @@ struct collected {
     struct { /* etcd_metrics_derive computes these values from `status`. */
         uint64_t has_leader, is_leader, is_learner, quota_bytes;
     } etcd;
-    /* collect_metrics.c uses these two fields while it visits the workers. */
+    /* While collect_metrics.c adds up the workers' counters, these are the index of the next worker
+     * and the callback to run after the last. */
     unsigned next_worker;
     void (*finish)(struct call *call);
 };

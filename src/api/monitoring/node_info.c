@@ -109,13 +109,19 @@ int64_t info_certificate_expiry(const struct api *api)
  * negative once that certificate has expired, and INT64_MAX if the node has no certificate. */
 static int64_t days_left(const struct api *api, uint64_t wall_ms)
 {
-    int64_t first = info_certificate_expiry(api), left = first - (int64_t)(wall_ms / 1000);
-    return first == 0 ? INT64_MAX : left < 0 ? -1 - -left / DAY_S : left / DAY_S;
+    int64_t expiry_s = info_certificate_expiry(api);
+    if (expiry_s == 0)
+        return INT64_MAX;
+    int64_t left_s = expiry_s - (int64_t)(wall_ms / 1000);
+    int64_t days = left_s / DAY_S;
+    return left_s < 0 ? days - 1 : days;
 }
 
 static const char *tls_kind(const struct tls *tls)
 {
-    return tls == NULL ? "none" : tls_expires(tls) != 0 ? "certificate" : "cluster_key";
+    if (tls == NULL)
+        return "none";
+    return tls_expires(tls) != 0 ? "certificate" : "cluster_key";
 }
 
 static void write_tls(struct json *out, const struct api *api, uint64_t wall_ms)
@@ -135,6 +141,11 @@ static void write_tls(struct json *out, const struct api *api, uint64_t wall_ms)
 /* ---- Alarms.  They are computed from the node's current status, so an alarm ends as soon as its
  * cause does. */
 
+static bool is_degraded(const struct node_status *status, enum degradation cause)
+{
+    return (status->degraded & (1u << cause)) != 0;
+}
+
 void alarms_of(const struct api *api, const struct node_status *status, struct alarm out[ALARMS])
 {
     const struct admission *admission = api->config.admission;
@@ -142,10 +153,9 @@ void alarms_of(const struct api *api, const struct node_status *status, struct a
     bool requires_auth = status->auth_enabled || (has_auth_flag && !api->config.auth_is_optional);
     const struct alarm all[] = {
         { "disk_stalled", status->disk_stalled },
-        { "disk_slow",
-          status->log_write_us > SLOW_DISK_US || (status->degraded >> DEGRADED_DISK & 1) },
-        { "network_slow", status->degraded >> DEGRADED_NETWORK & 1 },
-        { "clock_wrong", status->degraded >> DEGRADED_CLOCK & 1 },
+        { "disk_slow", status->log_write_us > SLOW_DISK_US || is_degraded(status, DEGRADED_DISK) },
+        { "network_slow", is_degraded(status, DEGRADED_NETWORK) },
+        { "clock_wrong", is_degraded(status, DEGRADED_CLOCK) },
         { "no_space", status->no_space },
         { "quota", status->at_quota },
         { "state_damaged", status->repairing },
@@ -335,7 +345,10 @@ static void write_space(struct json *out, const struct node_status *status)
     json_u64(out, "reusable_bytes", status->reusable_bytes);
     json_u64(out, "free_bytes", status->free_bytes);
     json_u64_or_null(out, "quota_bytes", status->quota > 0, status->quota);
-    info_member_text(out, "low", !status->space_low ? "" : status->near_quota ? "quota" : "disk");
+    if (status->space_low)
+        json_text(out, "low", status->near_quota ? "quota" : "disk");
+    else
+        json_null(out, "low");
     if (status->snapshot_too_large)
         json_u64(out, "largest_snapshot_bytes", status->largest_snapshot_bytes);
     if (status->shortage != SHORTAGE_BLOCKS) {

@@ -55,7 +55,8 @@ static void put_label(FILE *out, const char *text)
 
 static double scale_of(enum metric_unit unit)
 {
-    return unit == UNIT_US ? 1e-6 : unit == UNIT_MS ? 1e-3 : 1;
+    static const double scales[] = { [UNIT_ONE] = 1, [UNIT_MS] = 1e-3, [UNIT_US] = 1e-6 };
+    return scales[unit];
 }
 
 /* The upper bounds of the histogram buckets: `bounds_us` for durations in microseconds, and
@@ -231,7 +232,8 @@ static void put_members(FILE *out, const struct collected *collected)
     begin(out, "holdfast_members", "gauge", "Members of the cluster by kind.");
     uint32_t voters = 0;
     for (uint32_t i = 0; i < cluster->n; i++)
-        voters += cluster->at[i].voter;
+        if (cluster->at[i].voter)
+            voters++;
     fprintf(out, "holdfast_members{kind=\"voter\"} %u\nholdfast_members{kind=\"learner\"} %u\n",
             voters, cluster->n - voters);
     put_gauge(
@@ -361,7 +363,7 @@ static void put_methods(FILE *out, const struct collected *collected)
         for (size_t code = 0; labels[i][0] != '\0' && code < GRPC_CODES; code++)
             fprintf(out, "grpc_server_handled_total{grpc_code=\"%s\",%.*s} %" PRIu64 "\n",
                     codes[code], (int)strlen(labels[i]) - 1, labels[i], counts[i].handled[code]);
-    begin(out, "grpc_server_handling_seconds", "histogram", "Duration of those calls.");
+    begin(out, "grpc_server_handling_seconds", "histogram", "Duration of calls of etcd's API.");
     for (size_t i = 0; i < n; i++)
         if (labels[i][0] != '\0')
             put_histogram(out, "grpc_server_handling_seconds", labels[i], UNIT_US,

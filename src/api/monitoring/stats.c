@@ -101,7 +101,7 @@ static void write_messages(struct json *out, const char *name, const uint64_t *c
     for (int type = 0; type < RAFT_MSG_TYPES; type++) {
         char word[32];
         snprintf(word, sizeof word, "%s", raft_msg_type_name((enum raft_msg_type)type));
-        for (char *c = word; (c = strchr(c, '-')) != NULL;)
+        for (char *c = strchr(word, '-'); c != NULL; c = strchr(c, '-'))
             *c = '_'; /* The API's JSON member names use underscores, not hyphens. */
         json_u64(out, word, counts[type]);
     }

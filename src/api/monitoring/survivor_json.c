@@ -67,8 +67,9 @@ bool api_read_survivor(const cJSON *json, struct survivor *out)
     snprintf(out->name, sizeof out->name, "%s", name);
     /* In the advice of `holdfast doctor`, backticks mark a command to paste.  The name comes from
      * another machine, so replace its backticks to keep it from forging such a command. */
-    for (char *backtick = out->name; (backtick = strchr(backtick, '`')) != NULL;)
-        *backtick = '\'';
+    for (char *c = out->name; *c != '\0'; c++)
+        if (*c == '`')
+            *c = '\'';
     if (data_dir != NULL && is_printable_path(data_dir))
         snprintf(out->data_dir, sizeof out->data_dir, "%s", data_dir);
     return read_address(json, "raft_addr", out->raft_addr) &&

@@ -32,15 +32,17 @@ void spans_begin(struct call *call)
 static void add_stages(struct tracer *tracer, const struct trace_context *of,
                        const struct write_timing *timing, uint64_t took_us)
 {
-    uint64_t staged_us = timing->queue_us + timing->replicate_us;
-    if (staged_us == 0 || staged_us > took_us)
+    uint64_t until_commit_us = timing->queue_us + timing->replicate_us;
+    if (until_commit_us == 0 || until_commit_us > took_us)
         return;
-    uint64_t proposed_us = took_us - timing->queue_us;
-    bool logged = timing->log_us > 0 && timing->log_us < proposed_us;
-    tracer_add_child(tracer, of, "queue", took_us, proposed_us);
-    tracer_add_child(tracer, of, "log", proposed_us, logged ? proposed_us - timing->log_us : 0);
-    tracer_add_child(tracer, of, "replicate", proposed_us, took_us - staged_us);
-    tracer_add_child(tracer, of, "apply", took_us - staged_us, 0);
+    uint64_t since_proposal_us = took_us - timing->queue_us;
+    uint64_t since_commit_us = took_us - until_commit_us;
+    bool is_logged = timing->log_us > 0 && timing->log_us < since_proposal_us;
+    uint64_t since_logged_us = is_logged ? since_proposal_us - timing->log_us : 0;
+    tracer_add_child(tracer, of, "queue", took_us, since_proposal_us);
+    tracer_add_child(tracer, of, "log", since_proposal_us, since_logged_us);
+    tracer_add_child(tracer, of, "replicate", since_proposal_us, since_commit_us);
+    tracer_add_child(tracer, of, "apply", since_commit_us, 0);
 }
 
 void spans_end(const struct call *call, int status, uint64_t took_us)

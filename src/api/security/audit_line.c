@@ -98,7 +98,9 @@ static void write_identity(struct json *out, const struct op *op)
 /* Returns the most bytes that `byte` can take in a JSON string. */
 static size_t escaped_size(unsigned char byte)
 {
-    return byte < ' ' ? sizeof "\\u0000" - 1 : byte == '"' || byte == '\\' ? 2 : 1;
+    if (byte < ' ')
+        return strlen("\\u0000");
+    return byte == '"' || byte == '\\' ? 2 : 1;
 }
 
 static bool is_too_long(const struct audit_line *line)
@@ -117,9 +119,12 @@ static struct slice shorten(struct audit_line *line, struct slice key)
     /* The line will be composed again with shorter keys, so do not let it grow further. */
     if (is_too_long(line))
         return slice_of("", 0);
-    while (size < key.size && size < KEY_SIZE_MAX &&
-           (escaped += escaped_size(bytes[size])) <= line->key_bytes_max)
+    while (size < key.size && size < KEY_SIZE_MAX) {
+        escaped += escaped_size(bytes[size]);
+        if (escaped > line->key_bytes_max)
+            break;
         size++;
+    }
     if (size == key.size)
         return key;
     for (int i = 0; i < UTF8_CONTINUATIONS_MAX && size > 0 && (bytes[size] & 0xc0) == 0x80; i++)
@@ -172,7 +177,9 @@ static void write_operation(struct audit_line *line, const struct kv_op *op, str
 {
     struct kv_item item;
     bool is_range = op->scope == SCOPE_RANGE;
-    const char *type = !kv_op_writes(op) ? "read" : is_range ? "delete_range" : batch_type_name(op);
+    const char *type = "read";
+    if (kv_op_writes(op))
+        type = is_range ? "delete_range" : batch_type_name(op);
     json_open(&line->json, NULL, '{');
     json_text(&line->json, "type", type);
     if (is_range)
@@ -205,10 +212,11 @@ static void write_operations(struct audit_line *line, const struct op *op,
         bool skipped = own != NULL && own->type == KV_SKIP;
         if (skipped || step->type == KV_SKIP || !(line->refused || kv_op_writes(step)))
             continue;
-        if (line->detail == AUDIT_BRIEF && listed++ >= BRIEF_ITEMS) {
+        if (line->detail == AUDIT_BRIEF && listed >= BRIEF_ITEMS) {
             left_out++;
             continue;
         }
+        listed++;
         share_key_bytes(line, command->n, count_keys(step));
         write_operation(line, step, own != NULL ? own->value : slice_of(NULL, 0));
     }
@@ -432,18 +440,25 @@ static void write_line(struct call *call, int status)
     json_fini(&line.json);
 }
 
+/* Returns false if a refusal must only be counted, because the client has exceeded a rate limit or
+ * has recently caused too many refusals. */
+static bool may_log_refusal(const struct call *call, uint64_t now_ms)
+{
+    struct admission *admission = call->worker->api->config.admission;
+    if (call->is_over_limit)
+        return false;
+    uint64_t address_key = admission_address_key(admission, call->address);
+    uint64_t client_key = admission_client_key(admission, &call->op.credential, address_key);
+    return admission_may_audit(admission, client_key, now_ms);
+}
+
 static void record(struct call *call, int status)
 {
     struct admission *admission = call->worker->api->config.admission;
     uint64_t now_ms = call_now_ms(call);
     struct json out;
 
-    if (!is_refusal(status) ||
-        (!call->is_over_limit &&
-         admission_may_audit(admission,
-                             admission_client_key(admission, &call->op.credential,
-                                                  admission_address_key(admission, call->address)),
-                             now_ms)))
+    if (!is_refusal(status) || may_log_refusal(call, now_ms))
         write_line(call, status);
     else
         admission_count_omitted(admission);
@@ -467,8 +482,9 @@ void audit_response(struct call *call, int status)
 {
     if (!has_log(call) || call->is_audited)
         return;
-    if (call->dialect != NULL && status != 429 &&
-        (call->is_anonymous || (call->op.credential.kind == CREDENTIAL_NONE && status != 200)))
+    bool failed_without_credential = call->op.credential.kind == CREDENTIAL_NONE && status != 200;
+    bool is_unauthenticated = call->is_anonymous || failed_without_credential;
+    if (call->dialect != NULL && is_unauthenticated && status != 429)
         /* etcd's API answers an unauthenticated client with various statuses, such as 400.  Log all
          * of them as 401, so that they count as refusals. */
         status = 401;

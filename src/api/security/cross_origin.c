@@ -27,7 +27,9 @@ static bool list_has(const char *list, const char *text, size_t size, bool suffi
         bool ends = suffixes && *at == '.' && size > n && strncasecmp(text + size - n, at, n) == 0;
         if (ends || (n == size && strncasecmp(text, at, n) == 0))
             return true;
-        at += n + (at[n] == ',');
+        at += n;
+        if (*at == ',')
+            at++;
     }
     return false;
 }
@@ -36,14 +38,19 @@ static bool list_has(const char *list, const char *text, size_t size, bool suffi
  * brackets. */
 static size_t host_size(const char *host)
 {
-    return *host == '[' ? strcspn(host, "]") + (strchr(host, ']') != NULL) : strcspn(host, ":");
+    if (*host != '[')
+        return strcspn(host, ":");
+    const char *bracket = strchr(host, ']');
+    return bracket != NULL ? (size_t)(bracket - host) + 1 : strlen(host);
 }
 
 /* Returns true if an attacker cannot control this host name through public DNS.  That holds for an
  * IP address, for a name without a dot, and for the private domains listed here. */
 static bool is_local_name(const char *host, size_t size)
 {
-    return *host == '[' || memchr(host, '.', size) == NULL || strspn(host, "0123456789.") >= size ||
+    bool is_ip_address = *host == '[' || strspn(host, "0123456789.") >= size;
+    bool has_dot = memchr(host, '.', size) != NULL;
+    return is_ip_address || !has_dot ||
            list_has(".svc,.cluster.local,.internal,.localhost,.home.arpa", host, size, true);
 }
 
@@ -51,7 +58,8 @@ static bool host_is_known(const struct browser_rules *rules, const char *host)
 {
     size_t size = host_size(host);
     /* "example.com." with a trailing dot is the same host as "example.com". */
-    size -= size > 1 && host[size - 1] == '.';
+    if (size > 1 && host[size - 1] == '.')
+        size--;
     bool own = size == host_size(rules->own_addr) && strncasecmp(host, rules->own_addr, size) == 0;
     return own || is_local_name(host, size) || list_has(rules->hosts, host, size, true);
 }

@@ -20,9 +20,9 @@ struct browser_rules {
 struct browser_headers {
     const char *host, *origin;
     const char *fetch_site, *fetch_mode; /* The headers Sec-Fetch-Site and Sec-Fetch-Mode. */
-    const char *forwarded_proto;         /* The header X-Forwarded-Proto. */
+    const char *forwarded_proto;         /* X-Forwarded-Proto, in which a proxy names the scheme. */
     bool reads;                          /* True if the method is GET or HEAD. */
-    bool tls;                            /* True if the request arrived through TLS. */
+    bool tls;
     /* True if the request is harmless as long as it has no Origin header, so that its Host need not
      * be checked in that case.  That holds for a POST, to which browsers always add Origin, for a
      * route without secrets, and for a route that requires a token. */

@@ -35,7 +35,10 @@ static void *run(void *arg)
 {
     struct hasher *hasher = arg;
     struct job_list taken = STAILQ_HEAD_INITIALIZER(taken);
-    for (struct job *job; (job = job_queue_next(&hasher->waiting, &taken)) != NULL;) {
+    for (;;) {
+        struct job *job = job_queue_next(&hasher->waiting, &taken);
+        if (job == NULL)
+            break;
         if ((hasher->waiting.raised & QUEUE_CLOSED) == 0 && !job->call->op.cancelled)
             job->err = job->work(job->call);
         task_inbox_put(&hasher->done, &job->task);
@@ -119,7 +122,8 @@ static void enqueue(struct call *call)
 void hasher_submit(struct call *call, enum err (*work)(struct call *),
                    void (*finish)(struct call *))
 {
-    struct job *job = call->ctx = memory_new(sizeof *job);
+    struct job *job = memory_new(sizeof *job);
+    call->ctx = job;
     *job = (struct job){ .task.run = on_done, .call = call, .work = work, .err = ERR_OVERLOADED };
     call->finish = finish;
     call->submitted = true;

@@ -280,7 +280,8 @@ static bool identify(struct call *call, struct problem *problem)
         return true;
     }
     call->refused = refused;
-    /* Set this even while authentication is off, because it may be enabled during a long call. */
+    /* Ask the node to check the identity even while authentication is off, because authentication
+     * may be enabled during a long call. */
     call->op.need.identity = true;
     if (!call_needs_identity(call))
         return true;
@@ -308,9 +309,10 @@ static bool is_within_limits(struct call *call, struct problem *problem)
     size_t bytes = http_request_target(call->http).size + http_request_body(call->http).size;
     call->metered_bytes = bytes;
     uint64_t wait_ms = admission_admit(admission, call->client_key, bytes, call_now_ms(call));
-    call->worker->rate_limited += wait_ms > 0;
-    return wait_ms == 0 ||
-           fail_with_retry_after(call, wait_ms,
+    if (wait_ms == 0)
+        return true;
+    call->worker->rate_limited++;
+    return fail_with_retry_after(call, wait_ms,
                                  "rate limit exceeded (--request-rate, --request-bytes, "
                                  "--identity-rate or --identity-bytes)",
                                  problem);
@@ -342,9 +344,11 @@ void call_dispatch(struct call *call)
 {
     enum credential_kind kind = call->op.credential.kind;
     enum route_needs needs = call->route->needs;
-    if (kind == CREDENTIAL_UNCHECKED || kind == CREDENTIAL_ROOT || kind == CREDENTIAL_NODE ||
-        call->is_anonymous || is_public_route(call) ||
-        (needs == NEEDS_KEYS && !is_locked_out(call))) {
+    bool may_do_everything =
+        kind == CREDENTIAL_UNCHECKED || kind == CREDENTIAL_ROOT || kind == CREDENTIAL_NODE;
+    bool needs_no_check = may_do_everything || call->is_anonymous || is_public_route(call);
+    /* With NEEDS_KEYS, the node checks the credential as part of the handler's own request. */
+    if (needs_no_check || (needs == NEEDS_KEYS && !is_locked_out(call))) {
         call->route->handle(call);
         return;
     }
