@@ -5,7 +5,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { FIRST_SIZE = 1152, BLOCK_SIZE = 8 * 1024, ALIGNMENT = sizeof(uint64_t) };
+enum {
+    /* Most calls need only one block, so the first block is small. */
+    FIRST_SIZE = 1152,
+    BLOCK_SIZE = 8 * 1024,
+    /* A block that is made for one large object has this much room for small objects after it. */
+    SPARE_SIZE = FIRST_SIZE / 4,
+    ALIGNMENT = sizeof(uint64_t),
+};
 
 struct arena_block {
     struct arena_block *older;
@@ -17,7 +24,8 @@ void *arena_take(struct arena *arena, size_t size)
     size = (size + ALIGNMENT - 1) / ALIGNMENT * ALIGNMENT;
     if (arena->newest == NULL || size > arena->left) {
         size_t usual = arena->newest == NULL ? FIRST_SIZE : BLOCK_SIZE;
-        arena->left = size > usual / 2 ? size + FIRST_SIZE / 4 : usual;
+        bool is_large = size > usual / 2;
+        arena->left = is_large ? size + SPARE_SIZE : usual;
         struct arena_block *block = memory_grow(NULL, 1, sizeof *block + arena->left);
         arena->size += arena->left;
         block->older = arena->newest;
@@ -39,8 +47,9 @@ void *arena_grow(struct arena *arena, void *array, size_t n, size_t element_size
 {
     if (n == 0)
         return arena_take(arena, element_size);
-    /* The capacity is `n` rounded up to a power of two, so only then can the array be full. */
-    if ((n & (n - 1)) != 0)
+    /* The capacity doubles each time, so the array is full exactly when `n` is a power of two. */
+    bool is_full = (n & (n - 1)) == 0;
+    if (!is_full)
         return array;
     return memcpy(arena_take(arena, 2 * n * element_size), array, n * element_size);
 }

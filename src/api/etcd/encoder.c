@@ -15,6 +15,7 @@
 
 #include <src/api/etcd/etcd.pb-c.h>
 
+enum { TAG_SIZE = 1 };
 enum { VARINT = 0, DELIMITED = 2 }; /* These are protobuf's wire types. */
 
 /* The field numbers of the messages KeyValue and Event, which must match etcd.proto. */
@@ -25,41 +26,44 @@ enum { EVENT_TYPE = 1, EVENT_KV, EVENT_PREV_KV };
 
 static size_t varint_size(uint64_t number)
 {
-    return (size_t)(70 - __builtin_clzll(number | 1)) / 7;
+    /* A varint stores seven bits in each byte.  Zero takes one byte, like the number 1. */
+    size_t bits = (size_t)(64 - __builtin_clzll(number | 1));
+    return (bits + 6) / 7;
 }
 
-static size_t number_size(uint64_t number)
+static size_t number_field_size(uint64_t number)
 {
-    return number == 0 ? 0 : 1 + varint_size(number);
+    return number == 0 ? 0 : TAG_SIZE + varint_size(number);
 }
 
 uint64_t nested_size(uint64_t content_size)
 {
-    return 1 + varint_size(content_size) + content_size;
+    return TAG_SIZE + varint_size(content_size) + content_size;
 }
 
-static size_t key_value_content(const struct kv_item *item, bool with_value)
+static size_t key_value_content_size(const struct kv_item *item, bool with_value)
 {
     size_t value_size = with_value ? item->value_size : 0;
-    return number_size(item->key.size) + item->key.size + number_size(item->create_revision) +
-           number_size(item->revision) + number_size(item->version) + number_size(value_size) +
-           value_size + number_size(item->lease);
+    return number_field_size(item->key.size) + item->key.size +
+           number_field_size(item->create_revision) + number_field_size(item->revision) +
+           number_field_size(item->version) + number_field_size(value_size) + value_size +
+           number_field_size(item->lease);
 }
 
 size_t key_value_size(const struct kv_item *item, bool with_value)
 {
-    return (size_t)nested_size(key_value_content(item, with_value));
+    return (size_t)nested_size(key_value_content_size(item, with_value));
 }
 
-static size_t event_content(const struct kv_change *change)
+static size_t event_content_size(const struct kv_change *change)
 {
-    return number_size(change->deleted) + key_value_size(&change->item, true) +
+    return number_field_size(change->deleted) + key_value_size(&change->item, true) +
            (change->has_previous ? key_value_size(&change->previous, true) : 0);
 }
 
 size_t event_size(const struct kv_change *change)
 {
-    return (size_t)nested_size(event_content(change));
+    return (size_t)nested_size(event_content_size(change));
 }
 
 size_t encoded_size(encode_fn *encode, const void *arg)
@@ -93,7 +97,7 @@ static unsigned char *put_bytes(unsigned char *at, unsigned field, struct slice 
 static unsigned char *put_key_value(unsigned char *at, unsigned field, const struct kv_item *item,
                                     bool with_value)
 {
-    at = put_tagged(at, field, DELIMITED, key_value_content(item, with_value));
+    at = put_tagged(at, field, DELIMITED, key_value_content_size(item, with_value));
     at = put_bytes(at, FIELD_KEY, item->key);
     at = put_number(at, FIELD_CREATE, item->create_revision);
     at = put_number(at, FIELD_MOD, item->revision);
@@ -105,7 +109,7 @@ static unsigned char *put_key_value(unsigned char *at, unsigned field, const str
 
 static void put_event(unsigned char *at, unsigned field, const struct kv_change *change)
 {
-    at = put_tagged(at, field, DELIMITED, event_content(change));
+    at = put_tagged(at, field, DELIMITED, event_content_size(change));
     at = put_number(at, EVENT_TYPE, change->deleted);
     at = put_key_value(at, EVENT_KV, &change->item, true);
     if (change->has_previous)
@@ -132,13 +136,15 @@ void encode_open(struct encoder *encoder, const ProtobufCFieldDescriptor *field,
         message_write_members(encoder->json, message);
         return;
     }
-    if (field != NULL && encoder->at != NULL)
-        put_tagged(encoder->at + encoder->size, field->id, DELIMITED, content_size);
-    if (field != NULL)
-        encoder->size += 1 + varint_size(content_size);
-    encoder->size += encoder->at != NULL
-                         ? protobuf_c_message_pack(message, encoder->at + encoder->size)
-                         : protobuf_c_message_get_packed_size(message);
+    if (field != NULL) {
+        if (encoder->at != NULL)
+            put_tagged(encoder->at + encoder->size, field->id, DELIMITED, content_size);
+        encoder->size += TAG_SIZE + varint_size(content_size);
+    }
+    if (encoder->at != NULL)
+        encoder->size += protobuf_c_message_pack(message, encoder->at + encoder->size);
+    else
+        encoder->size += protobuf_c_message_get_packed_size(message);
 }
 
 void encode_close(struct encoder *encoder)
@@ -176,7 +182,8 @@ void encode_key_value(struct encoder *encoder, const ProtobufCFieldDescriptor *f
 {
     if (encoder->json != NULL) {
         Etcd__KeyValue kv = key_value_of(item);
-        kv.value.len = with_value ? kv.value.len : 0;
+        if (!with_value)
+            kv.value.len = 0;
         message_write_json(encoder->json, json_name(field), &kv.base);
         return;
     }

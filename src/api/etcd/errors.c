@@ -2,6 +2,16 @@
  * gateway, it also gives each error an HTTP status and a JSON body. */
 #include "errors.h"
 
+/* Returns the gRPC code for an error that has no equivalent in etcd. */
+static enum grpc_code fallback_code(enum err err)
+{
+    if (err == ERR_NO_ROUTE)
+        return GRPC_UNIMPLEMENTED;
+    if (err == ERR_WITNESS)
+        return GRPC_UNAVAILABLE;
+    return err >= ERR_INTERNAL ? GRPC_INTERNAL : GRPC_INVALID_ARGUMENT;
+}
+
 struct rpc_error error_of(enum err err, const char *message)
 {
     const struct rpc_error known[ERR_COUNT] = {
@@ -30,11 +40,7 @@ struct rpc_error error_of(enum err err, const char *message)
     };
     if (known[err].text != NULL)
         return known[err];
-    return (struct rpc_error){ err == ERR_NO_ROUTE   ? GRPC_UNIMPLEMENTED
-                               : err == ERR_WITNESS  ? GRPC_UNAVAILABLE
-                               : err >= ERR_INTERNAL ? GRPC_INTERNAL
-                                                     : GRPC_INVALID_ARGUMENT,
-                               message != NULL ? message : err_text(err) };
+    return (struct rpc_error){ fallback_code(err), message != NULL ? message : err_text(err) };
 }
 
 int error_http_status(struct rpc_error error)

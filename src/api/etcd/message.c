@@ -67,10 +67,43 @@ static bool take_content(struct slice *rest, unsigned wire_type, struct slice *o
 static bool enums_valid(const ProtobufCEnumDescriptor *type, struct slice content, int *fields_left)
 {
     uint64_t value;
-    while (content.size > 0)
-        if (!take_varint(&content, &value) || value >= type->n_values || --*fields_left < 0)
+    while (content.size > 0) {
+        *fields_left -= 1;
+        if (*fields_left < 0 || !take_varint(&content, &value) || value >= type->n_values)
             return false;
+    }
     return true;
+}
+
+/* Removes the first field from *rest, and returns its field number and its content.  Returns false
+ * if the field is malformed. */
+static bool take_field(struct slice *rest, unsigned *number, struct slice *content)
+{
+    enum { WIRE_TYPE_BITS = 3, WIRE_TYPE_MASK = (1 << WIRE_TYPE_BITS) - 1 };
+    uint64_t tag;
+    if (!take_varint(rest, &tag) || tag > UINT32_MAX)
+        return false;
+    *number = (unsigned)(tag >> WIRE_TYPE_BITS);
+    return *number != 0 && take_content(rest, tag & WIRE_TYPE_MASK, content);
+}
+
+static bool is_valid(const ProtobufCMessageDescriptor *type, struct slice rest, int depth_left,
+                     int *fields_left);
+
+static bool is_valid_content(const ProtobufCFieldDescriptor *field, struct slice content,
+                             int depth_left, int *fields_left)
+{
+    switch (field->type) {
+    case PROTOBUF_C_TYPE_MESSAGE:
+        return is_valid(field->descriptor, content, depth_left - 1, fields_left);
+    case PROTOBUF_C_TYPE_ENUM:
+        return enums_valid(field->descriptor, content, fields_left);
+    case PROTOBUF_C_TYPE_STRING:
+        /* protobuf-c stores a C string, which a NUL byte would silently truncate. */
+        return memchr(content.data, 0, content.size) == NULL;
+    default:
+        return true;
+    }
 }
 
 /* Returns true if `rest` is a well-formed message of this type, within the limits on nesting and on
@@ -81,12 +114,12 @@ static bool is_valid(const ProtobufCMessageDescriptor *type, struct slice rest, 
     uint64_t seen = 0;
     while (rest.size > 0) {
         struct slice content;
-        uint64_t tag;
-        if (depth_left == 0 || --*fields_left < 0 || !take_varint(&rest, &tag) || tag >> 3 == 0 ||
-            tag > UINT32_MAX || !take_content(&rest, tag & 7, &content))
+        unsigned number;
+        *fields_left -= 1;
+        if (depth_left == 0 || *fields_left < 0 || !take_field(&rest, &number, &content))
             return false;
         const ProtobufCFieldDescriptor *field =
-            protobuf_c_message_descriptor_get_field(type, (unsigned)(tag >> 3));
+            protobuf_c_message_descriptor_get_field(type, number);
         /* protobuf-c stores each unknown field, in many times the memory of its encoding, so such a
          * field counts extra. */
         if (field == NULL) {
@@ -99,11 +132,7 @@ static bool is_valid(const ProtobufCMessageDescriptor *type, struct slice rest, 
         if ((seen & bit) != 0 && field->label != PROTOBUF_C_LABEL_REPEATED)
             return false;
         seen |= bit;
-        if ((field->type == PROTOBUF_C_TYPE_MESSAGE &&
-             !is_valid(field->descriptor, content, depth_left - 1, fields_left)) ||
-            (field->type == PROTOBUF_C_TYPE_ENUM &&
-             !enums_valid(field->descriptor, content, fields_left)) ||
-            (field->type == PROTOBUF_C_TYPE_STRING && memchr(content.data, 0, content.size)))
+        if (!is_valid_content(field, content, depth_left, fields_left))
             return false;
     }
     return true;
@@ -153,6 +182,8 @@ struct key_range key_range_of(struct arena *arena, ProtobufCBinaryData key,
     /* In etcd, a `range_end` of one NUL byte means that the range has no upper bound. */
     if (slice_equal(slice_of_field(range_end), slice_of("", 1)))
         range.upper.size = 0;
+    /* No key can match if the single key is too long to be stored, or if the range begins above
+     * every possible key.  Equal bounds make the range empty. */
     if (key.len > KEY_SIZE_MAX && (!range.ranged || range.lower.size == 0)) {
         range.ranged = true;
         range.lower = range.upper = slice_of(key.data, KEY_SIZE_MAX);

@@ -177,8 +177,11 @@ static const char *read_scalar(struct arena *arena, const ProtobufCFieldDescript
 static bool read_value(struct arena *arena, const ProtobufCFieldDescriptor *field,
                        const cJSON *item, void *out, struct problem *problem)
 {
-    if (field->type == PROTOBUF_C_TYPE_MESSAGE && cJSON_IsObject(item))
-        return (*(void **)out = read_message(arena, field->descriptor, item, problem)) != NULL;
+    if (field->type == PROTOBUF_C_TYPE_MESSAGE && cJSON_IsObject(item)) {
+        void *message = read_message(arena, field->descriptor, item, problem);
+        *(void **)out = message;
+        return message != NULL;
+    }
     const char *wanted = read_scalar(arena, field, item, out);
     return wanted == NULL ||
            problem_set(problem, ERR_BAD_REQUEST, "", "\"%s\" must be %s", field->name, wanted);
@@ -188,14 +191,18 @@ static bool read_field(struct arena *arena, const ProtobufCFieldDescriptor *fiel
                        const cJSON *item, char *message, struct problem *problem)
 {
     void *slot = message + field->offset;
-    size_t *n = (void *)(message + field->quantifier_offset), size = size_of(field);
+    size_t *n = (void *)(message + field->quantifier_offset);
+    size_t size = size_of(field);
     if (field->label != PROTOBUF_C_LABEL_REPEATED)
         return read_value(arena, field, item, slot, problem);
     if (!cJSON_IsArray(item))
         return problem_set(problem, ERR_BAD_REQUEST, "", "\"%s\" must be an array", field->name);
     for (item = item->child; item != NULL; item = item->next) {
-        char *array = *(void **)slot = arena_grow(arena, *(void **)slot, *n, size);
-        if (!read_value(arena, field, item, array + (*n)++ * size, problem))
+        char *array = arena_grow(arena, *(void **)slot, *n, size);
+        char *element = array + *n * size;
+        *(void **)slot = array;
+        *n += 1;
+        if (!read_value(arena, field, item, element, problem))
             return false;
     }
     return true;
@@ -208,8 +215,9 @@ static bool is_named(const char *name, const char *given)
     for (; *name != '\0'; name++) {
         if (*name == '_' && *given != '_')
             continue;
-        if (tolower((unsigned char)*name) != tolower((unsigned char)*given++))
+        if (tolower((unsigned char)*name) != tolower((unsigned char)*given))
             return false;
+        given++;
     }
     return *given == '\0';
 }

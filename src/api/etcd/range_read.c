@@ -77,18 +77,20 @@ static bool is_wanted(const Etcd__RangeRequest *r, const struct kv_item *item)
 
 static enum detail response_detail(const Etcd__RangeRequest *request)
 {
-    return request->count_only ? COUNT : request->keys_only ? KEYS : VALUES;
+    if (request->count_only)
+        return COUNT;
+    return request->keys_only ? KEYS : VALUES;
 }
 
 /* ---- Buffers, and accounting for their memory */
 
 /* Updates the memory that the range has reserved to the current size of its buffers.  Returns false
  * if the client now holds more than its share of the node's memory. */
-static bool count_memory(struct call *call, struct range_read *range)
+static bool update_reservation(struct call *call, struct range_read *range)
 {
-    rpc_release(call, range->held);
-    range->held = range->page.size + range->sorter.items.size + range->last.size;
-    range->over_share = range->held > 0 && !rpc_reserve(call, range->held);
+    rpc_release(call, range->reserved_bytes);
+    range->reserved_bytes = range->page.size + range->sorter.items.size + range->last.size;
+    range->over_share = range->reserved_bytes > 0 && !rpc_reserve(call, range->reserved_bytes);
     return !range->over_share;
 }
 
@@ -139,7 +141,7 @@ void range_page_sent(struct call *call, struct range_read *range)
         set_last(range, last);
     }
     clear_page(range);
-    count_memory(call, range);
+    update_reservation(call, range);
 }
 
 void range_drop_page(struct call *call, struct range_read *range)
@@ -147,7 +149,7 @@ void range_drop_page(struct call *call, struct range_read *range)
     if (range->page.size > 0)
         clear_page(range);
     clear_batch(range);
-    count_memory(call, range);
+    update_reservation(call, range);
 }
 
 void range_clear(struct range_read *range)
@@ -290,7 +292,7 @@ static void on_page_measured(struct call *call)
         range->more = true;
     range->measured = !found.more;
     list_result_clear(&found);
-    if (!count_memory(call, range) && !range->measured)
+    if (!update_reservation(call, range) && !range->measured)
         range_drop_page(call, range);
     if (range->measured)
         range->done(call);
@@ -301,9 +303,12 @@ static void on_page_measured(struct call *call)
 static void measure_by_key(struct call *call)
 {
     const struct range_read *range = call->rpc->read;
-    enum detail detail = range->after == NULL ? response_detail(range->request)
-                         : range->more        ? COUNT
-                                              : KEYS;
+    bool is_first_page = range->after == NULL;
+    enum detail detail = KEYS;
+    if (is_first_page)
+        detail = response_detail(range->request);
+    else if (range->more)
+        detail = COUNT;
     read_page(call, detail, limit_of(range->request) - range->n, on_page_measured);
 }
 
@@ -352,12 +357,13 @@ static void begin_batch(struct call *call, uint64_t limit)
  * Returns true if it stopped early at the item *next, whose value must first be read. */
 static bool fill_page(struct range_read *range, struct kv_item *next)
 {
-    for (size_t at = range->batch_at;
-         range->page.size < RANGE_PAGE_BYTES && kv_page_next(&range->sorter.items, &at, next);
-         range->batch_at = at) {
-        if (!range->request->keys_only && next->value.size != next->value_size)
+    size_t at = range->batch_at;
+    while (range->page.size < RANGE_PAGE_BYTES && kv_page_next(&range->sorter.items, &at, next)) {
+        bool lacks_value = next->value.size != next->value_size;
+        if (lacks_value && !range->request->keys_only)
             return true;
         add_to_page(range, next);
+        range->batch_at = at;
     }
     return false;
 }
@@ -372,7 +378,8 @@ static void measure_batch(struct call *call)
     bool is_first = range->n_sent == 0;
     struct kv_item item = { 0 };
     if (range->more) {
-        range->bytes = is_first ? 0 : range->bytes;
+        if (is_first)
+            range->bytes = 0;
         for (size_t at = 0; kv_page_next(&range->sorter.items, &at, &item); range->n_sent++)
             range->bytes += key_value_size(&item, !range->request->keys_only);
         if (range->n_sent < range->n) {
@@ -387,7 +394,7 @@ static void measure_batch(struct call *call)
     range->n_sent = 0;
     range->measured = true;
     fill_page(range, &item);
-    count_memory(call, range);
+    update_reservation(call, range);
     range->done(call);
 }
 
@@ -406,23 +413,28 @@ static void add_to_batch(struct range_read *range, const struct kv_page *items)
  * response that has already begun may continue. */
 static bool may_keep_batch(struct call *call, struct range_read *range)
 {
-    if (count_memory(call, range))
+    if (update_reservation(call, range))
         return true;
     sorter_shrink(&range->sorter, RANGE_PAGE_BYTES);
-    return count_memory(call, range) || (range->measured && range->held <= 2 * RANGE_PAGE_BYTES);
+    if (update_reservation(call, range))
+        return true;
+    size_t batch_and_page_bytes = 2 * RANGE_PAGE_BYTES;
+    return range->measured && range->reserved_bytes <= batch_and_page_bytes;
 }
 
 static void on_page_scanned(struct call *call)
 {
     struct range_read *range = call->rpc->read;
     struct list_result found;
-    if (!range->measured && range->n_sent > 0 && call_now_ms(call) > call->rpc->measured_by_ms) {
+    bool is_first_scan = !range->measured && range->n_sent == 0;
+    bool is_measuring_again = !range->measured && range->n_sent > 0;
+    if (is_measuring_again && call_now_ms(call) > call->rpc->measuring_deadline_ms) {
         rpc_fail(call, SORT_TOO_SLOW);
         return;
     }
     if (!take_page(call, &found))
         return;
-    if (!range->measured && range->n_sent == 0) {
+    if (is_first_scan) {
         range->count += found.n;
         measure_items(range, kv_page_slice(&found.items));
     }
@@ -430,7 +442,7 @@ static void on_page_scanned(struct call *call)
     list_result_clear(&found);
     if (!may_keep_batch(call, range)) {
         range_clear(range);
-        count_memory(call, range);
+        update_reservation(call, range);
         rpc_fail(call, error_of(ERR_OVERLOADED, NULL));
         return;
     }
@@ -448,9 +460,12 @@ static void on_page_scanned(struct call *call)
 static void scan_for_batch(struct call *call)
 {
     const struct range_read *range = call->rpc->read;
-    enum detail detail = is_by_value(range)     ? VALUES
-                         : range->after == NULL ? response_detail(range->request)
-                                                : KEYS;
+    bool is_first_page = range->after == NULL;
+    enum detail detail = KEYS;
+    if (is_by_value(range))
+        detail = VALUES;
+    else if (is_first_page)
+        detail = response_detail(range->request);
     read_page(call, detail, UINT64_MAX, on_page_scanned);
 }
 
@@ -525,8 +540,8 @@ void range_measure(struct call *call, struct range_read *range, void (*done)(str
     call->rpc->read = range;
     call->op.need.identity = true;
     range->done = done;
-    if (call->rpc->measured_by_ms == 0)
-        call->rpc->measured_by_ms = call_now_ms(call) + call->parameters.timeout_ms;
+    if (call->rpc->measuring_deadline_ms == 0)
+        call->rpc->measuring_deadline_ms = call_now_ms(call) + call->parameters.timeout_ms;
     if (range->view.revision == 0 && range->request->revision > 0)
         call_submit(call, OP_BARRIER, check_revision);
     else
@@ -537,7 +552,7 @@ void range_measure_known(struct range_read *range, struct slice items)
 {
     measure_items(range, items);
     range->measured = true;
-    range->count = items.size > 0;
+    range->count = items.size > 0 ? 1 : 0;
     range->n_items = range->n;
     range->items = range->n > 0 ? items : slice_of(NULL, 0);
 }

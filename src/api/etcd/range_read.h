@@ -51,9 +51,9 @@ struct range_read {
      * page is empty if it has not been fetched yet. */
     struct slice items;
     uint64_t n_items;
-    uint64_t n_sent; /* The number of items in the pages that were already sent. */
-    size_t held;     /* The bytes that this range has reserved with rpc_reserve. */
-    bool over_share; /* True if the last reservation exceeded the client's share of memory. */
+    uint64_t n_sent;       /* The number of items in the pages that were already sent. */
+    size_t reserved_bytes; /* The size of the buffers, as counted against the client's limit. */
+    bool over_share;       /* True if the last reservation exceeded the client's share of memory. */
 
     /* ---- Fields that only range_read.c uses */
     void (*done)(struct call *call);

@@ -47,7 +47,7 @@ struct response {
     bool fetching;
     /* Measuring keeps each range's first page for sending.  This is the total size of those
      * pages. */
-    size_t kept;
+    size_t kept_bytes;
 };
 
 /* ---- Building the tree */
@@ -72,7 +72,9 @@ struct response_part *response_begin(struct call *call, void *message, uint64_t 
     call->rpc->clear_state = clear_response;
     response->root.message = message;
     response->revision = revision;
-    return response->current = response->newest = &response->root;
+    response->current = &response->root;
+    response->newest = &response->root;
+    return &response->root;
 }
 
 struct response_part *response_add(struct call *call, struct response_part *parent,
@@ -84,7 +86,8 @@ struct response_part *response_add(struct call *call, struct response_part *pare
                                     .field = field_named(parent, field),
                                     .message = message };
     response->newest->next = part;
-    return response->newest = part;
+    response->newest = part;
+    return part;
 }
 
 struct range_read *response_add_range(struct call *call, struct response_part *part,
@@ -121,7 +124,8 @@ static void encode_items(struct encoder *encoder, const struct response_part *pa
 
 static void open_part(struct encoder *encoder, const struct response_part *part)
 {
-    if (part->parent != NULL && part->parent->next == part)
+    bool is_first_child = part->parent != NULL && part->parent->next == part;
+    if (is_first_child)
         encode_open_list(encoder, part->field);
     encode_open(encoder, part->field, part->message, part->size);
 }
@@ -156,7 +160,8 @@ static void piece_sent(struct call *call)
 {
     struct response *response = call->rpc->state;
     response->is_open = true;
-    for (struct response_part *part; (part = response->current) != NULL;) {
+    while (response->current != NULL) {
+        struct response_part *part = response->current;
         bool ends = is_in_memory(part);
         if (part->range != NULL)
             range_page_sent(call, part->range);
@@ -183,7 +188,7 @@ static void send_piece(struct call *call)
     stream_write(call, response->root.size, encode_piece, response);
     piece_sent(call);
     if (response->current == NULL)
-        rpc_fail(call, ETCD_OK);
+        stream_finish(call);
     else
         stream_wake(call);
 }
@@ -205,7 +210,7 @@ static void on_ready(struct call *call)
 
 /* Computes the protobuf sizes of `part` and of all its descendants.  Returns the part that follows
  * the last descendant, or NULL at the end of the response. */
-static struct response_part *add_up(struct response_part *part)
+static struct response_part *compute_sizes(struct response_part *part)
 {
     struct response_part *next = part->next;
     if (part->range != NULL && part->message->descriptor == &etcd__range_response__descriptor) {
@@ -217,7 +222,7 @@ static struct response_part *add_up(struct response_part *part)
                  (part->range != NULL ? part->range->bytes : 0);
     while (next != NULL && next->parent == part) {
         struct response_part *child = next;
-        next = add_up(child);
+        next = compute_sizes(child);
         part->size += nested_size(child->size);
     }
     return next;
@@ -227,13 +232,14 @@ static void begin_sending(struct call *call)
 {
     static const struct stream_events events = { .ready = on_ready, .is_unary = true };
     struct response *response = call->rpc->state;
-    struct response_part *root = response->current = &response->root;
+    struct response_part *root = &response->root;
     bool is_whole = true;
+    response->current = root;
     if (response->revision == 0 && root->range != NULL)
         response->revision = root->range->revision;
     response->header = rpc_header(call, response->revision);
     *rpc_header_slot(root->message) = &response->header;
-    add_up(root);
+    compute_sizes(root);
     for (const struct response_part *part = root; part != NULL; part = part->next)
         is_whole = is_whole && is_in_memory(part);
     if (call->rpc->grpc != NULL && root->size > GRPC_MESSAGE_MAX)
@@ -263,9 +269,9 @@ static void on_measured(struct call *call)
     bool has_more = find_unmeasured(response);
     /* A transaction may have thousands of ranges, so only the earliest ones keep their first
      * page. */
-    if (response->kept > RANGE_PAGE_BYTES || (has_more && range->over_share))
+    if (response->kept_bytes > RANGE_PAGE_BYTES || (has_more && range->over_share))
         range_drop_page(call, range);
-    response->kept += range->held;
+    response->kept_bytes += range->reserved_bytes;
     if (has_more)
         rpc_defer(call, measure_current);
     else

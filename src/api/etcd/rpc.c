@@ -25,16 +25,18 @@
 
 void *rpc_state(struct call *call, size_t size)
 {
-    return call->rpc->state = memset(arena_take(&call->rpc->arena, size), 0, size);
+    call->rpc->state = arena_take(&call->rpc->arena, size);
+    memset(call->rpc->state, 0, size);
+    return call->rpc->state;
 }
 
 bool rpc_reserve(struct call *call, size_t bytes)
 {
     /* A call may always reserve this many bytes, so that large reads cannot lock out small
      * reads. */
-    enum { ALWAYS = 4 * 1024 };
+    enum { GUARANTEED_BYTES = 4 * 1024 };
     call->rpc->reserved += bytes;
-    if (call_hold(call, BUDGET_MEMORY, bytes) || call->rpc->reserved <= ALWAYS)
+    if (call_hold(call, BUDGET_MEMORY, bytes) || call->rpc->reserved <= GUARANTEED_BYTES)
         return true;
     budgets_record(BUDGET_MEMORY);
     return false;
@@ -325,6 +327,11 @@ static void add_field(struct audit_line *line, const char *name,
         audit_bytes(line, name, bytes);
 }
 
+static size_t count_elements(const ProtobufCMessage *message, const ProtobufCFieldDescriptor *list)
+{
+    return *(const size_t *)(const void *)((const char *)message + list->quantifier_offset);
+}
+
 static void audit_fields(struct audit_line *line, const char *method,
                          const ProtobufCMessage *request)
 {
@@ -341,8 +348,7 @@ static void audit_fields(struct audit_line *line, const char *method,
                 audit_fields(line, method, *(void *const *)value);
         } else if (name != NULL && !repeated) {
             add_field(line, name, field, value);
-        } else if (name != NULL &&
-                   *(const size_t *)(const void *)(base + field->quantifier_offset)) {
+        } else if (name != NULL && count_elements(request, field) > 0) {
             /* Of a repeated field, only the first element is logged. */
             add_field(line, name, field, *(void *const *)value);
         }
@@ -358,7 +364,7 @@ static void describe(struct call *call, struct audit_line *line)
     struct rpc *rpc = call->rpc;
     struct problem problem;
     if (rpc->request == NULL && line->refused) {
-        rpc->json = rpc->grpc == NULL ? http_request_body(call->http) : slice_of("", 0);
+        rpc->unread_json = rpc->grpc == NULL ? http_request_body(call->http) : slice_of("", 0);
         rpc->request = rpc_decode(call, &rpc->arena, &problem);
     }
     if (rpc->request != NULL)
@@ -379,7 +385,8 @@ void rpc_begin(struct call *call, const struct method *method)
  * its longer JSON text, so that gRPC and JSON accept the same requests. */
 static void *decode_json(struct call *call, struct arena *arena, struct problem *problem)
 {
-    void *message = message_read_json(arena, call->rpc->method->request, &call->rpc->json, problem);
+    void *message =
+        message_read_json(arena, call->rpc->method->request, &call->rpc->unread_json, problem);
     if (message == NULL ||
         protobuf_c_message_get_packed_size(message) <= call->worker->api->config.request_size_max)
         return message;
@@ -456,7 +463,7 @@ void rpc_handle(struct call *call)
         call->http, rpc->grpc != NULL ? "hasleader" : "Grpc-Metadata-Hasleader"));
     call->parameters.redirect = false; /* etcd's clients do not follow HTTP redirects. */
     if (rpc->grpc == NULL)
-        rpc->json = http_request_body(call->http);
+        rpc->unread_json = http_request_body(call->http);
     if (kv_body_is_plain(call, &problem))
         rpc->request = rpc_decode(call, &rpc->arena, &problem);
     if (problem.err != OK)

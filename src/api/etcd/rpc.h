@@ -41,7 +41,7 @@ struct rpc {
     /* The HTTP/2 stream of a gRPC call, or NULL for a call through the JSON gateway. */
     struct h2_stream *grpc;
     /* For a call through the JSON gateway, the part of the body that is not decoded yet. */
-    struct slice json;
+    struct slice unread_json;
     /* True if the client sent the header `hasleader`.  The call then fails if this node has no
      * leader, so that the client can try another node. */
     bool needs_leader;
@@ -58,14 +58,14 @@ struct rpc {
     struct event *timer;
     void (*deferred)(struct call *call);
     struct arena arena; /* Allocations from this arena are freed when the call ends. */
-    size_t reserved;    /* The bytes that the call has reserved with rpc_reserve. */
+    size_t reserved;    /* The bytes that count against the client's memory limit (rpc_reserve). */
     /* If not NULL, rpc_fail calls this hook instead of sending the error. */
     void (*on_failure)(struct call *call, struct rpc_error error);
     /* The key range that range_read.c is currently reading for this call. */
     struct range_read *read;
     /* The deadline for computing the response's size, if that needs sorting (range_read.c).  All
      * ranges of a transaction share it.  It is 0 until the first range is read. */
-    uint64_t measured_by_ms;
+    uint64_t measuring_deadline_ms;
     struct rpc_stream *stream; /* The state of a streaming call, or NULL before stream_open. */
 };
 
@@ -122,7 +122,7 @@ void rpc_reply_done(struct call *call);
 /* Records the call's status code and duration in the metrics.  Only the first use for a call has an
  * effect. */
 void rpc_count_end(struct call *call, enum grpc_code code);
-/* Ends the call with this status.  For a stream, the end follows in a later loop iteration. */
+/* Ends the call with this error.  A stream is closed in a later iteration of the event loop. */
 void rpc_fail(struct call *call, struct rpc_error error);
 /* Returns the error that etcd sends to an unauthenticated client.  It depends on whether the
  * request had a client certificate, a token, or no credential at all. */

@@ -52,9 +52,9 @@ struct rpc_stream {
      * whether the next value needs a comma before it. */
     bool in_line, comma;
     /* How many bytes of output buffer the stream is waiting for, or 0 if it is not waiting. */
-    size_t wanted;
+    size_t wanted_bytes;
     /* The time at which the stream began to wait for memory.  The next write resets it to 0. */
-    uint64_t wanted_ms;
+    uint64_t waiting_since_ms;
     struct call_list children;
     struct arena input; /* Holds the message that stream_receive returned last. */
     /* `first_taken` is true once stream_receive need not return rpc->request any more. */
@@ -115,7 +115,7 @@ void stream_end_child(struct call *call, struct call *child)
 bool stream_is_behind(const struct call *call)
 {
     const struct rpc *rpc = call->rpc;
-    return rpc->stream->closing || rpc->stream->wanted > 0 ||
+    return rpc->stream->closing || rpc->stream->wanted_bytes > 0 ||
            (rpc->grpc != NULL ? grpc_is_behind(rpc->grpc) : rpc->stream->http_is_behind);
 }
 
@@ -133,9 +133,9 @@ bool stream_fits(struct call *call, size_t size)
     struct rpc_stream *stream = call->rpc->stream;
     if (has_memory(call, size))
         return true;
-    stream->wanted = size + 1;
-    if (stream->wanted_ms == 0)
-        stream->wanted_ms = call_now_ms(call);
+    stream->wanted_bytes = size + 1; /* The extra byte keeps the field from being 0. */
+    if (stream->waiting_since_ms == 0)
+        stream->waiting_since_ms = call_now_ms(call);
     stream_wake(call);
     return false;
 }
@@ -169,7 +169,7 @@ void stream_write(struct call *call, uint64_t message_size, encode_fn *encode, c
     struct json out;
     if (stream->closing)
         return;
-    stream->wanted_ms = 0;
+    stream->waiting_since_ms = 0;
     if (call->rpc->grpc != NULL) {
         write_grpc(call, message_size, encode, arg);
         return;
@@ -237,11 +237,12 @@ void *stream_receive(struct call *call)
         stream->first_taken = true;
         return rpc->request;
     }
-    if (++stream->received > MESSAGES_PER_ITERATION) {
+    stream->received++;
+    if (stream->received > MESSAGES_PER_ITERATION) {
         stream_wake(call);
         return NULL;
     }
-    if (rpc->grpc != NULL || rpc->json.size > 0)
+    if (rpc->grpc != NULL || rpc->unread_json.size > 0)
         message = rpc_decode(call, &stream->input, &problem);
     stream->input_ended = message == NULL && (rpc->grpc == NULL || grpc_input_ended(rpc->grpc));
     if (problem.err != OK)
@@ -257,6 +258,11 @@ bool stream_input_ended(const struct call *call)
 }
 
 /* ---- Closing */
+
+void stream_finish(struct call *call)
+{
+    rpc_fail(call, ETCD_OK);
+}
 
 static void close_soon(struct call *call, struct rpc_error error)
 {
@@ -338,9 +344,9 @@ static void check_leader(struct call *call)
 static void check_memory(struct call *call)
 {
     struct rpc_stream *stream = call->rpc->stream;
-    if (has_memory(call, stream->wanted))
-        stream->wanted = 0;
-    else if (call_now_ms(call) - stream->wanted_ms > call->parameters.timeout_ms)
+    if (has_memory(call, stream->wanted_bytes))
+        stream->wanted_bytes = 0;
+    else if (call_now_ms(call) - stream->waiting_since_ms > call->parameters.timeout_ms)
         close_soon(call, error_of(ERR_OVERLOADED, NULL));
     else
         evtimer_add(stream->run_event, &(struct timeval){ .tv_usec = MEMORY_RETRY_MS * 1000 });
@@ -355,7 +361,7 @@ static void run_pending(evutil_socket_t fd, short what, void *arg)
     stream->received = 0;
     if (call->rpc->needs_leader && !stream->events->is_unary)
         check_leader(call);
-    if (stream->wanted > 0 && !stream->closing)
+    if (stream->wanted_bytes > 0 && !stream->closing)
         check_memory(call);
     if (stream->closing)
         close_now(call);
@@ -383,7 +389,7 @@ static bool respond(struct call *call)
     const struct http_stream_events events = { on_ready, on_close, call };
     struct rpc *rpc = call->rpc;
     if (rpc->grpc == NULL) {
-        rpc->json.data = arena_copy(&rpc->arena, rpc->json);
+        rpc->unread_json.data = arena_copy(&rpc->arena, rpc->unread_json);
         rpc->stream->http =
             call_reply_stream(call, "application/json", NULL, 0, HTTP_STREAM_LIVE, &events);
         if (rpc->stream->http != NULL && rpc->stream->events->may_pause)
@@ -401,7 +407,8 @@ void stream_open(struct call *call, const struct stream_events *events)
 {
     struct worker *worker = call->worker;
     struct rpc *rpc = call->rpc;
-    struct rpc_stream *stream = rpc->stream = arena_take(&rpc->arena, sizeof *stream);
+    struct rpc_stream *stream = arena_take(&rpc->arena, sizeof *stream);
+    rpc->stream = stream;
     *stream = (struct rpc_stream){ .events = events, .first_taken = rpc->request == NULL };
     stream->run_event = http_event_new(worker->base, PRIORITY_LOWEST, -1, 0, run_pending, call);
     TAILQ_INIT(&stream->children);

@@ -3,7 +3,7 @@
  *
  * The handler opens a stream with a `ready` callback, in which it receives and sends messages.
  * `ready` runs only from the event loop, and never from inside the functions below.  To close the
- * stream, the handler calls rpc_fail, with ETCD_OK for a normal end.  The call stays valid until
+ * stream, the handler calls stream_finish or rpc_fail.  The call stays valid until
  * the `closed` callback has returned. */
 #ifndef API_ETCD_RPC_STREAM_H
 #define API_ETCD_RPC_STREAM_H
@@ -29,6 +29,8 @@ struct stream_events {
 /* Turns the call into a stream.  If the node is stopping, the call ends before this function
  * returns, and events->closed runs as usual. */
 void stream_open(struct call *call, const struct stream_events *events);
+/* Closes the stream with the status OK, in a later iteration of the event loop. */
+void stream_finish(struct call *call);
 /* Schedules the `ready` callback for the next iteration of the event loop. */
 void stream_wake(struct call *call);
 /* Schedules the `ready` callback after `ms` milliseconds, unless it is already scheduled.  This is

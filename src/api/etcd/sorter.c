@@ -64,7 +64,8 @@ static void sort_and_truncate(struct sorter *sorter, size_t bytes)
     sorter->items = (struct kv_page){ 0 };
     do {
         sorter->last_at = sorter->items.size;
-        kv_page_add(&sorter->items, &items[kept++]);
+        kv_page_add(&sorter->items, &items[kept]);
+        kept++;
     } while (kept < n && kept < sorter->limit && sorter->items.size < bytes);
     sorter->truncated = sorter->truncated || kept < n;
     sorter->n = kept;
@@ -81,8 +82,9 @@ void sorter_add(struct sorter *sorter, const struct kv_item *item)
         return;
     kv_page_add(&sorter->items, item);
     sorter->n++;
-    if (sorter->items.size > sorter->bytes_max ||
-        (sorter->n > SURPLUS && (sorter->n - SURPLUS) / 2 > sorter->limit))
+    bool has_too_many_bytes = sorter->items.size > sorter->bytes_max;
+    bool has_too_many_items = sorter->n > SURPLUS && (sorter->n - SURPLUS) / 2 > sorter->limit;
+    if (has_too_many_bytes || has_too_many_items)
         sort_and_truncate(sorter, sorter->bytes_max / 2);
 }
 

@@ -138,7 +138,9 @@ static int by_key(const void *a, const void *b)
 {
     const struct kv_op *x = ((const struct write *)a)->op, *y = ((const struct write *)b)->op;
     int order = slice_compare(x->key, y->key);
-    return order != 0 ? order : (x->type == KV_SET) - (y->type == KV_SET);
+    if (order != 0 || x->type == y->type)
+        return order;
+    return x->type == KV_SET ? 1 : -1;
 }
 
 static bool covers(const struct write *write, struct slice key)
@@ -149,7 +151,7 @@ static bool covers(const struct write *write, struct slice key)
 
 /* Returns true if `write` extends at least as far toward higher keys as `other`, which may be NULL.
  * `write` must not begin before `other`. */
-static bool supersedes(const struct write *write, const struct write *other)
+static bool extends_as_far(const struct write *write, const struct write *other)
 {
     const struct kv_op *op = write->op;
     if (other == NULL || !covers(other, op->key))
@@ -169,13 +171,13 @@ static bool writes_twice(struct write *writes, size_t n)
     qsort(writes, n, sizeof *writes, by_key);
     for (const struct write *write = writes; write < writes + n; write++) {
         bool is_own = furthest[0] != NULL && furthest[0]->request == write->request;
-        const struct write *other = furthest[is_own];
+        const struct write *other = is_own ? furthest[1] : furthest[0];
         if (write->op->type == KV_SET && other != NULL && covers(other, write->op->key))
             return true;
-        if (supersedes(write, furthest[0])) {
+        if (extends_as_far(write, furthest[0])) {
             furthest[1] = other;
             furthest[0] = write;
-        } else if (!is_own && supersedes(write, furthest[1])) {
+        } else if (!is_own && extends_as_far(write, furthest[1])) {
             furthest[1] = write;
         }
     }
@@ -189,7 +191,8 @@ static bool branch_writes_twice(const struct program *program, size_t first, con
     struct write *writes = memory_new_array(1 + program->n_ops - first, sizeof *writes);
     size_t n = 0;
     for (size_t i = first, request = 0; i < program->n_ops; i++) {
-        request += i == ends[request];
+        if (i == ends[request])
+            request++;
         if (kv_op_writes(&program->ops[i]))
             writes[n++] = (struct write){ &program->ops[i], request };
     }
@@ -207,10 +210,12 @@ static struct rpc_error compile(struct program *program, const Etcd__RequestOp *
 static struct rpc_error compile_branch(struct program *program, Etcd__RequestOp *const *requests,
                                        size_t n)
 {
-    size_t first = program->n_ops, *ends = arena_take(program->arena, n * sizeof *ends);
+    size_t first = program->n_ops;
+    size_t *ends = arena_take(program->arena, n * sizeof *ends);
     for (size_t i = 0; i < n; i++) {
-        RETURN_ON_ERROR(program->n_ops > BATCH_OPS_MAX ? TOO_MANY_OPS
-                                                       : compile(program, requests[i]));
+        if (program->n_ops > BATCH_OPS_MAX)
+            return TOO_MANY_OPS;
+        RETURN_ON_ERROR(compile(program, requests[i]));
         ends[i] = program->n_ops;
     }
     program->writes_twice =
@@ -279,16 +284,18 @@ struct cursor {
     uint64_t final_revision;
 };
 
-static bool changes(const struct kv_result *result)
+static bool has_changed_keys(const struct kv_result *result)
 {
     return result->type == KV_SET || result->deleted > 0;
 }
 
 static const struct kv_result *next_result(struct cursor *at)
 {
-    if (changes(&at->results[at->next]))
+    const struct kv_result *result = &at->results[at->next];
+    at->next++;
+    if (has_changed_keys(result))
         at->revision = at->final_revision;
-    return &at->results[at->next++];
+    return result;
 }
 
 /* Adds `message` to the response, in the field `field` of the ResponseOp `parent`.  If `parent` is
@@ -335,9 +342,13 @@ static void respond_txn(struct cursor *at, struct response_part *parent,
     response->succeeded = holds;
     if (!holds)
         at->next = first_guard + 1 + at->ops[first_guard].skip;
-    for (size_t i = 0; i < (holds ? txn->n_success : txn->n_failure); i++)
-        respond(at, response_add(at->call, part, "responses", MESSAGE_NEW(arena, response_op)),
-                holds ? txn->success[i] : txn->failure[i]);
+    Etcd__RequestOp *const *branch = holds ? txn->success : txn->failure;
+    size_t n_requests = holds ? txn->n_success : txn->n_failure;
+    for (size_t i = 0; i < n_requests; i++) {
+        Etcd__ResponseOp *wrapper = MESSAGE_NEW(arena, response_op);
+        respond(at, response_add(at->call, part, "responses", wrapper), branch[i]);
+    }
+    /* The success branch ends with a KV_SKIP over the failure branch.  Follow that jump. */
     if (holds)
         at->next += 1u + at->ops[at->next].skip;
 }
@@ -357,7 +368,8 @@ static void respond(struct cursor *at, struct response_part *parent, const Etcd_
             add_read(at, part, "prev_kv", NULL);
         next_result(at);
     } else if (request->request_delete_range != NULL) {
-        Etcd__DeleteResponse *deletion = response = MESSAGE_NEW(arena, delete_response);
+        Etcd__DeleteResponse *deletion = MESSAGE_NEW(arena, delete_response);
+        response = deletion;
         struct response_part *part = add_message(at, parent, "response_delete_range", response);
         if (request->request_delete_range->prev_kv)
             add_read(at, part, "prev_kvs", NULL);
@@ -378,8 +390,8 @@ void txn_respond(struct call *call, const struct program *program, const Etcd__R
                          .results = result->results,
                          .final_revision = result->revision };
     for (uint32_t i = 0; i < result->n; i++)
-        call->rpc->applied = call->rpc->applied || changes(&result->results[i]);
-    at.revision = result->revision - call->rpc->applied;
+        call->rpc->applied = call->rpc->applied || has_changed_keys(&result->results[i]);
+    at.revision = call->rpc->applied ? result->revision - 1 : result->revision;
     respond(&at, NULL, request);
     response_send(call);
 }

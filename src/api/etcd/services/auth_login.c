@@ -33,6 +33,9 @@
 
 #define FAILED ETCD_ERROR(INVALID_ARGUMENT, "authentication failed, invalid user ID or password")
 
+/* This is enough for the longest valid name and password, so a larger request cannot succeed. */
+enum { LOGIN_REQUEST_MAX = 2 * PASSWORD_SIZE_MAX };
+
 struct login {
     /* The password parsed as a token, if the client has given a token as its password. */
     struct credential claimed;
@@ -59,8 +62,8 @@ static void on_token_verified(struct call *call)
     rpc_fail(call, call->op.err == ERR_UNAUTHENTICATED ? FAILED : error_of(call->op.err, NULL));
 }
 
-/* Has the node verify `token` before the client gets it.  While the password was being hashed, the
- * user may have expired or got a new password. */
+/* Asks the node to verify `token` before the client gets it.  While the password was being hashed,
+ * the user may have expired or got a new password. */
 static void verify_token(struct call *call, char *token)
 {
     struct login *login = call->rpc->state;
@@ -165,7 +168,7 @@ void etcd_login(struct call *call)
     struct login *login = rpc_state(call, sizeof *login);
     char address[HTTP_PEER_MAX], why[WHY_MAX];
     if (admission == NULL ||
-        protobuf_c_message_get_packed_size(&request->base) > 2 * PASSWORD_SIZE_MAX) {
+        protobuf_c_message_get_packed_size(&request->base) > LOGIN_REQUEST_MAX) {
         rpc_fail(call, FAILED);
         return;
     }

@@ -158,6 +158,16 @@ static void on_changed(struct call *call)
     reply_members(call, members, n);
 }
 
+/* Returns what follows "http://" or "https://" in the URL, or "" if it has neither scheme. */
+static const char *address_in_url(const char *url)
+{
+    if (slice_has_prefix(slice_text(url), slice_text("http://")))
+        return url + strlen("http://");
+    if (slice_has_prefix(slice_text(url), slice_text("https://")))
+        return url + strlen("https://");
+    return "";
+}
+
 /* Validates the request's peer URL, and stores its address in the call's membership change.
  * Returns false, and ends the call, if there is not exactly one valid URL or if another member has
  * the address. */
@@ -165,10 +175,7 @@ static bool take_address(struct call *call, char **urls, size_t n)
 {
     const struct node_cluster *cluster = call->op.cluster;
     struct member_change *change = call_change_of(call);
-    const char *url = n > 0 ? urls[0] : "";
-    const char *address = strncmp(url, "http://", 7) == 0    ? url + 7
-                          : strncmp(url, "https://", 8) == 0 ? url + 8
-                                                             : "";
+    const char *address = n > 0 ? address_in_url(urls[0]) : "";
     if (n > 1) {
         rpc_fail(call, (struct rpc_error){ GRPC_INVALID_ARGUMENT,
                                            "a member has one peer URL: its raft address" });

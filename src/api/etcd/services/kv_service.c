@@ -28,7 +28,8 @@
  * no key. */
 static bool set_up_range(struct call *call, struct range_read *range)
 {
-    const Etcd__RangeRequest *request = range->request = call->rpc->request;
+    const Etcd__RangeRequest *request = call->rpc->request;
+    range->request = request;
     if (request->key.len == 0) {
         rpc_fail(call, ETCD_EMPTY_KEY);
         return false;
@@ -101,7 +102,7 @@ static void send_page(struct call *call)
     stream_write(call, nested_size(chunk.size), encode_chunk, &chunk);
     range_page_sent(call, range);
     if (is_last)
-        rpc_fail(call, ETCD_OK);
+        stream_finish(call);
     else
         stream_wake(call);
 }

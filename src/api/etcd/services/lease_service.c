@@ -30,7 +30,8 @@ static Etcd__LeaseResponse *new_response(struct call *call, int64_t id)
 {
     Etcd__LeaseResponse *response = MESSAGE_NEW(&call->rpc->arena, lease_response);
     response->id = id;
-    return call->rpc->state = response;
+    call->rpc->state = response;
+    return response;
 }
 
 /* Returns the header for a response that came from the leader.  This node may not have applied the
@@ -116,7 +117,7 @@ static void on_renewed(struct call *child)
         send_renewal(call, renewal->id, 0);
     else
         rpc_fail(call, error_of(op->err, NULL));
-    --*in_flight;
+    *in_flight -= 1;
     stream_end_child(call, child);
     stream_wake(call);
 }
@@ -124,19 +125,21 @@ static void on_renewed(struct call *child)
 static void receive_keepalives(struct call *call)
 {
     unsigned *in_flight = call->rpc->state;
-    const Etcd__Lease *lease;
-    while (*in_flight < RENEWALS_MAX && (lease = stream_receive(call)) != NULL) {
+    while (*in_flight < RENEWALS_MAX) {
+        const Etcd__Lease *lease = stream_receive(call);
+        if (lease == NULL)
+            break;
         if (lease->id == 0) {
             send_renewal(call, 0, 0);
             continue;
         }
         struct call *child = stream_child(call, sizeof(struct renewal));
         *(struct renewal *)child->ctx = (struct renewal){ call, lease->id };
-        ++*in_flight;
+        *in_flight += 1;
         call_keepalive(child, (uint64_t)lease->id, on_renewed);
     }
     if (*in_flight == 0 && stream_input_ended(call))
-        rpc_fail(call, ETCD_OK);
+        stream_finish(call);
 }
 
 void etcd_lease_keepalive(struct call *call)

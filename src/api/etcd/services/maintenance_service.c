@@ -253,7 +253,7 @@ static void send_health(struct call *call)
         stream_send(call, &response);
     *sent = response.status;
     if (call->rpc->method->handle == etcd_health)
-        rpc_fail(call, ETCD_OK);
+        stream_finish(call);
     else
         stream_wake_after(call, HEALTH_CHECK_MS);
 }

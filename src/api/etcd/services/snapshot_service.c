@@ -63,7 +63,7 @@ static void send_trailer(struct call *call)
     send_bytes(call, slice_of(digest, sizeof digest));
     log_info("sent a snapshot to a client", "index=%" PRIu64 " bytes=%" PRIu64,
              call->op.backup_open.info.index, call->op.backup_open.info.size);
-    rpc_fail(call, ETCD_OK);
+    stream_finish(call);
 }
 
 static void on_ready(struct call *call)

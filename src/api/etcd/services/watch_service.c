@@ -39,7 +39,8 @@
 
 enum {
     NO_WATCHER = -1,
-    /* The most stalled watchers (see struct watcher) that may reread their changes at once. */
+    /* When a slow client has caught up, its watchers reread the changes that they had to drop.  At
+     * most this many do so at once, because the client may soon fall behind again. */
     RESUMED_MAX = 16,
     HEAD_SIZE_MAX = 128, /* An upper bound on the bytes of a WatchResponse without its events. */
     DENIAL_TEXT_MAX = 128,
@@ -71,21 +72,21 @@ struct watcher {
      * changes. */
     struct call *stream, *call;
     struct event_format format;
-    uint64_t next; /* All events before this revision have been sent. */
+    uint64_t next_revision; /* All events before this revision have been sent. */
     /* The requested start revision if the node had not reached it at the watcher's creation, and
      * otherwise 0. */
-    uint64_t future;
+    uint64_t future_start;
     /* When the next periodic progress notification is due, if the client asked for those
      * (`notifies`). */
     uint64_t notify_ms;
-    /* `resumed` is true while a stalled watcher rereads its changes. */
-    bool notifies, resumed;
+    bool notifies;
+    bool resumed;    /* True while the watcher rereads changes that it had to drop earlier. */
     bool has_own_id; /* True if the client has chosen the watch id. */
-    struct watch_cursor watch;
+    struct watch_cursor cursor;
     /* Where the latest read of changes began, so that the read can be repeated. */
     struct kv_position read_from;
-    size_t cost; /* The bytes of memory that are reserved for this watcher, with rpc_reserve. */
-    /* Stores the two keys that watch.lower and watch.upper point to. */
+    size_t reserved_bytes; /* This much counts against the client's memory limit (rpc_reserve). */
+    /* Stores the two keys that cursor.lower and cursor.upper point to. */
     unsigned char bounds[];
 };
 TAILQ_HEAD(watchers, watcher);
@@ -100,9 +101,9 @@ struct watching {
     /* True while a request to create a watcher or for a progress response is being served.  The
      * client's next request waits meanwhile. */
     bool busy;
-    uint64_t sent; /* The highest revision in the header of any response so far. */
-    /* The revision of the progress response that the client is waiting for, or 0 if there is
-     * none. */
+    uint64_t sent_revision; /* The highest revision in the header of any response so far. */
+    /* The client may ask for a progress response, which promises that all events up to a revision
+     * were sent.  This is that revision while the response is pending, and otherwise 0. */
     uint64_t progress;
     /* The number of watchers that have not yet sent all events up to `progress`. */
     size_t n_lagging;
@@ -116,7 +117,7 @@ struct watching {
     struct watcher *sender;
     struct event_batch batch; /* The events of the response that is being measured or sent. */
     /* A new watcher whose "created" response must wait until `sender` has finished, or NULL. */
-    struct watcher *created;
+    struct watcher *unconfirmed;
 };
 
 static int compare_ids(const struct watcher *a, const struct watcher *b)
@@ -144,7 +145,7 @@ static void respond(struct call *call, uint64_t revision, Etcd__WatchResponse re
     response.header = &header;
     if (response.cancel_reason == NULL)
         response.cancel_reason = field_of_text("");
-    watching->sent = max_u64(watching->sent, revision);
+    watching->sent_revision = max_u64(watching->sent_revision, revision);
     stream_send(call, &response);
 }
 
@@ -152,9 +153,11 @@ static void respond(struct call *call, uint64_t revision, Etcd__WatchResponse re
  * as a watcher's `cancel_reason`, and clients compare it exactly. */
 static char *denial_text(struct rpc_error error, char out[DENIAL_TEXT_MAX])
 {
-    const char *code = error.code == GRPC_PERMISSION_DENIED ? "PermissionDenied"
-                       : error.code == GRPC_UNAUTHENTICATED ? "Unauthenticated"
-                                                            : "InvalidArgument";
+    const char *code = "InvalidArgument";
+    if (error.code == GRPC_PERMISSION_DENIED)
+        code = "PermissionDenied";
+    else if (error.code == GRPC_UNAUTHENTICATED)
+        code = "Unauthenticated";
     snprintf(out, DENIAL_TEXT_MAX, "rpc error: code = %s desc = %s", code, error.text);
     return out;
 }
@@ -239,8 +242,11 @@ static void encode_piece(struct encoder *encoder, const void *arg)
         stream_encode_open(encoder, &piece->head->base);
         encode_open_list(encoder, events);
     }
-    for (uint64_t n = piece->n; n-- > 0 && next_event(piece->format, piece->changes, &at, &change);)
+    for (uint64_t i = 0; i < piece->n; i++) {
+        if (!next_event(piece->format, piece->changes, &at, &change))
+            break;
         encode_event(encoder, events, &change);
+    }
     if (piece->ends_message) {
         encode_close_list(encoder, events);
         stream_encode_close(encoder);
@@ -297,10 +303,13 @@ static void events_send(struct call *stream, const struct event_format *format,
 static void advance(struct watcher *watcher, uint64_t next)
 {
     struct watching *watching = watching_of(watcher);
-    bool passes = watcher->next <= watching->progress && next > watching->progress;
-    if (watching->progress > 0 && passes && --watching->n_lagging == 0)
-        stream_wake(watcher->stream);
-    watcher->next = next;
+    bool passes = watcher->next_revision <= watching->progress && next > watching->progress;
+    if (watching->progress > 0 && passes) {
+        watching->n_lagging--;
+        if (watching->n_lagging == 0)
+            stream_wake(watcher->stream);
+    }
+    watcher->next_revision = next;
 }
 
 static void move_to_list(struct watcher *watcher, struct watchers *list)
@@ -329,7 +338,7 @@ static void drop(struct watcher *watcher)
     advance(watcher, UINT64_MAX);
     move_to_list(watcher, NULL);
     RB_REMOVE(watcher_tree, &watching_of(watcher)->all, watcher);
-    rpc_release(watcher->stream, watcher->cost);
+    rpc_release(watcher->stream, watcher->reserved_bytes);
     stream_end_child(watcher->stream, watcher->call);
 }
 
@@ -390,17 +399,18 @@ static void read_changes(struct watcher *watcher)
 {
     struct watching *watching = watching_of(watcher);
     struct call *call = watcher->call;
-    watcher->watch.no_wait =
-        watcher->resumed || watching->sender == watcher || watcher->next <= watching->progress;
-    watcher->read_from = watcher->watch.next;
+    /* If the rest of the stream waits for this watcher, the read must not wait for new changes. */
+    watcher->cursor.no_wait = watcher->resumed || watching->sender == watcher ||
+                              watcher->next_revision <= watching->progress;
+    watcher->read_from = watcher->cursor.next;
     atomic_store_explicit(&call->op.cancelled, false, memory_order_relaxed);
     call->parameters.timeout_ms = watcher->notifies ? notify_in_ms(watcher) : WATCH_WAIT_MAX_MS;
-    call_watch(call, &watcher->watch, on_changes);
+    call_watch(call, &watcher->cursor, on_changes);
 }
 
 static void move_cursor(struct watcher *watcher, uint64_t revision)
 {
-    watcher->watch.next = (struct kv_position){ revision, 0 };
+    watcher->cursor.next = (struct kv_position){ revision, 0 };
 }
 
 static void begin_batch(struct watcher *watcher, uint64_t end)
@@ -408,7 +418,7 @@ static void begin_batch(struct watcher *watcher, uint64_t end)
     struct watching *watching = watching_of(watcher);
     watching->batch = (struct event_batch){ .end = end };
     postpone_notification(watcher);
-    watching->sent = max_u64(watching->sent, end - 1);
+    watching->sent_revision = max_u64(watching->sent_revision, end - 1);
 }
 
 /* Sends as many of the page's events as may be sent now.  `first` is the revision of the first
@@ -417,7 +427,7 @@ static void begin_batch(struct watcher *watcher, uint64_t end)
 static uint64_t deliver(struct watcher *watcher, const struct kv_page *changes, uint64_t first)
 {
     struct watching *watching = watching_of(watcher);
-    uint64_t end = watcher->watch.next.revision;
+    uint64_t end = watcher->cursor.next.revision;
     if (watching->sender != NULL || stream_is_behind(watcher->stream) ||
         !stream_fits(watcher->stream, changes->size)) {
         move_to_list(watcher, &watching->stalled);
@@ -427,12 +437,12 @@ static uint64_t deliver(struct watcher *watcher, const struct kv_page *changes, 
         move_to_list(watcher, &watching->held);
         return first;
     }
-    /* The revision does not fit into one page.  Measure it without values, and then send it page by
-     * page. */
+    /* The page ends inside its first revision, so that revision is larger than a page.  Reread it
+     * without values to compute the message's size, and then send it page by page. */
     if (first == end) {
         begin_batch(watcher, first + 1);
         watching->sender = watcher;
-        watcher->watch.keys_only = true;
+        watcher->cursor.keys_only = true;
         return first;
     }
     if (watching->progress > 0 && end > watching->progress + 1) {
@@ -450,12 +460,12 @@ static uint64_t deliver(struct watcher *watcher, const struct kv_page *changes, 
 static void notify(struct watcher *watcher)
 {
     const struct watching *watching = watching_of(watcher);
-    uint64_t next = watcher->watch.next.revision;
+    uint64_t next = watcher->cursor.next.revision;
     if (!watcher->notifies || notify_in_ms(watcher) > 0)
         return;
     postpone_notification(watcher);
     if (watching->sender == NULL && !stream_is_behind(watcher->stream) && watching->progress == 0 &&
-        next != watcher->future)
+        next != watcher->future_start)
         respond(watcher->stream, next - 1,
                 (Etcd__WatchResponse){ .watch_id = watcher->format.watch_id });
 }
@@ -465,7 +475,7 @@ static void notify(struct watcher *watcher)
 static void end_sending(struct watcher *watcher)
 {
     watching_of(watcher)->sender = NULL;
-    watcher->watch.keys_only = false;
+    watcher->cursor.keys_only = false;
     stream_wake(watcher->stream);
 }
 
@@ -475,7 +485,7 @@ static bool on_page_measured(struct watcher *watcher, const struct kv_page *chan
 {
     struct event_batch *batch = &watching_of(watcher)->batch;
     events_measure(&watcher->format, changes, batch);
-    if (watcher->watch.next.revision < batch->end)
+    if (watcher->cursor.next.revision < batch->end)
         return true;
     if (watcher->stream->rpc->grpc != NULL && !watcher->format.fragments &&
         batch->bytes > GRPC_MESSAGE_MAX - HEAD_SIZE_MAX) {
@@ -485,7 +495,7 @@ static bool on_page_measured(struct watcher *watcher, const struct kv_page *chan
                                                            "2 GiB: watch with `fragment`") });
         return false;
     }
-    watcher->watch.keys_only = false;
+    watcher->cursor.keys_only = false;
     move_cursor(watcher, batch->end - 1);
     return true;
 }
@@ -496,12 +506,12 @@ static bool on_page_to_send(struct watcher *watcher, const struct kv_page *chang
 {
     struct event_batch *batch = &watching_of(watcher)->batch;
     if (!stream_fits(watcher->stream, changes->size)) {
-        watcher->watch.next = watcher->read_from;
+        watcher->cursor.next = watcher->read_from;
         return false;
     }
     events_send(watcher->stream, &watcher->format, changes, batch);
     if (batch->n > 0) {
-        if (watcher->watch.next.revision >= batch->end)
+        if (watcher->cursor.next.revision >= batch->end)
             rpc_fail(watcher->stream, ETCD_VIEW_CHANGED);
         return !stream_is_behind(watcher->stream);
     }
@@ -518,7 +528,7 @@ static void on_read_failed(struct watcher *watcher, enum err err)
     struct watching *watching = watching_of(watcher);
     bool is_refusal = err == ERR_COMPACTED || err == ERR_FORBIDDEN;
     /* The watcher was still measuring its large revision, so no message is partly sent. */
-    if (watching->sender == watcher && watcher->watch.keys_only)
+    if (watching->sender == watcher && watcher->cursor.keys_only)
         end_sending(watcher);
     if (watching->sender == NULL || !is_refusal) {
         fail(watcher, err, false);
@@ -529,7 +539,7 @@ static void on_read_failed(struct watcher *watcher, enum err err)
     } else {
         /* Another watcher's message is partly sent, so the cancel response must wait.  This watcher
          * repeats its read later, and gets the same error then. */
-        watcher->watch.next = watcher->read_from;
+        watcher->cursor.next = watcher->read_from;
         end_resumption(watcher);
         move_to_list(watcher, &watching->stalled);
     }
@@ -543,7 +553,7 @@ static bool on_page(struct watcher *watcher, const struct kv_page *changes)
     else
         notify(watcher);
     end_resumption(watcher);
-    advance(watcher, watcher->watch.next.revision);
+    advance(watcher, watcher->cursor.next.revision);
     return watcher->list == NULL;
 }
 
@@ -557,9 +567,13 @@ static void on_changes(struct call *call)
     /* Take the page out of call->op, so that it is freed even if the watcher now has to wait. */
     struct kv_page changes = call->op.watch.changes;
     call->op.watch.changes = (struct kv_page){ 0 };
-    bool reads_on = watching_of(watcher)->sender != watcher ? on_page(watcher, &changes)
-                    : watcher->watch.keys_only              ? on_page_measured(watcher, &changes)
-                                                            : on_page_to_send(watcher, &changes);
+    bool reads_on;
+    if (watching_of(watcher)->sender != watcher)
+        reads_on = on_page(watcher, &changes);
+    else if (watcher->cursor.keys_only)
+        reads_on = on_page_measured(watcher, &changes);
+    else
+        reads_on = on_page_to_send(watcher, &changes);
     kv_page_clear(&changes);
     if (reads_on)
         read_changes(watcher);
@@ -573,8 +587,8 @@ static void on_first_read(struct call *call)
 {
     struct watcher *watcher = call->ctx;
     struct watching *watching = watching_of(watcher);
-    watching->created = watching->sender != NULL ? watcher : NULL;
-    if (watching->created != NULL)
+    watching->unconfirmed = watching->sender != NULL ? watcher : NULL;
+    if (watching->unconfirmed != NULL)
         return;
     watching->busy = false;
     stream_wake(watcher->stream);
@@ -583,7 +597,8 @@ static void on_first_read(struct call *call)
         return;
     }
     /* As in etcd, an automatic id is used up only by a watcher that is accepted. */
-    watching->next_id += !watcher->has_own_id;
+    if (!watcher->has_own_id)
+        watching->next_id++;
     postpone_notification(watcher);
     watcher->stream->op.credential.is_confirmed |= call->op.credential.is_confirmed;
     respond(watcher->stream, call->node.revision,
@@ -598,14 +613,14 @@ static void read_first(struct call *call)
         on_first_read(call);
         return;
     }
-    if (watcher->next == 0)
-        watcher->next = call->node.revision + 1;
-    else if (watcher->next > call->node.revision)
-        watcher->future = watcher->next;
-    move_cursor(watcher, watcher->next);
-    watcher->read_from = watcher->watch.next;
-    watcher->watch.no_wait = true;
-    call_watch(call, &watcher->watch, on_first_read);
+    if (watcher->next_revision == 0)
+        watcher->next_revision = call->node.revision + 1;
+    else if (watcher->next_revision > call->node.revision)
+        watcher->future_start = watcher->next_revision;
+    move_cursor(watcher, watcher->next_revision);
+    watcher->read_from = watcher->cursor.next;
+    watcher->cursor.no_wait = true;
+    call_watch(call, &watcher->cursor, on_first_read);
 }
 
 static struct watcher *new_watcher(struct call *call, const Etcd__WatchCreate *request)
@@ -622,15 +637,16 @@ static struct watcher *new_watcher(struct call *call, const Etcd__WatchCreate *r
     child->op.credential.is_confirmed = false;
     watcher->stream = call;
     watcher->call = child;
-    watcher->cost = size + sizeof *child;
+    watcher->reserved_bytes = size + sizeof *child;
     slice_copy(slice_copy(watcher->bounds, lower), upper);
-    watcher->watch.lower = slice_of(watcher->bounds, lower.size);
+    watcher->cursor.lower = slice_of(watcher->bounds, lower.size);
     /* A single key is watched as the range [key, key + NUL).  The NUL is the zeroed last byte of
      * `bounds`. */
-    watcher->watch.upper = slice_of(watcher->bounds + lower.size, upper.size + !range.ranged);
+    size_t upper_size = range.ranged ? upper.size : upper.size + 1;
+    watcher->cursor.upper = slice_of(watcher->bounds + lower.size, upper_size);
     arena_clear(&arena);
-    watcher->next = (uint64_t)request->start_revision;
-    watcher->watch.previous = request->prev_kv;
+    watcher->next_revision = (uint64_t)request->start_revision;
+    watcher->cursor.previous = request->prev_kv;
     watcher->notifies = request->progress_notify;
     watcher->format.fragments = request->fragment;
     for (size_t i = 0; i < request->n_filters; i++) {
@@ -668,7 +684,7 @@ static void create(struct call *call, const Etcd__WatchCreate *request)
     watcher->format.watch_id = watcher->has_own_id ? request->watch_id : watching->next_id;
     RB_INSERT(watcher_tree, &watching->all, watcher);
     watching->busy = true;
-    if (rpc_reserve(call, watcher->cost))
+    if (rpc_reserve(call, watcher->reserved_bytes))
         call_read_available(watcher->call, read_first);
     else
         fail(watcher, ERR_OVERLOADED, true);
@@ -680,7 +696,7 @@ static bool any_starts_after(struct watching *watching, uint64_t revision)
 {
     struct watcher *watcher;
     RB_FOREACH (watcher, watcher_tree, &watching->all)
-        if (watcher->future > revision)
+        if (watcher->future_start > revision)
             return true;
     return false;
 }
@@ -697,7 +713,7 @@ static void begin_progress(struct call *call)
     struct watcher *watcher;
     if (rpc_failed(call, 0))
         return;
-    uint64_t revision = call->node.revision > watching->sent ? call->node.revision : watching->sent;
+    uint64_t revision = max_u64(call->node.revision, watching->sent_revision);
     if (any_starts_after(watching, revision)) {
         watching->busy = false;
         stream_wake(call);
@@ -705,7 +721,7 @@ static void begin_progress(struct call *call)
     }
     watching->progress = revision;
     RB_FOREACH (watcher, watcher_tree, &watching->all) {
-        if (watcher->next > watching->progress)
+        if (watcher->next_revision > watching->progress)
             continue;
         /* The watcher's read may be waiting for a change that never comes.  Cancelling the read
          * makes the node return it, with the cursor at the latest revision. */
@@ -747,9 +763,8 @@ static void serve(struct call *call, const Etcd__WatchRequest *request)
 static void on_ready(struct call *call)
 {
     struct watching *watching = call->rpc->state;
-    const Etcd__WatchRequest *request;
-    if (watching->sender == NULL && watching->created != NULL)
-        on_first_read(watching->created->call);
+    if (watching->sender == NULL && watching->unconfirmed != NULL)
+        on_first_read(watching->unconfirmed->call);
     if (watching->sender != NULL) {
         if (!watching->sender->call->submitted)
             read_changes(watching->sender);
@@ -765,8 +780,12 @@ static void on_ready(struct call *call)
         watching->n_resumed++;
         read_changes(watcher);
     }
-    while (watching->sender == NULL && !watching->busy && (request = stream_receive(call)) != NULL)
+    while (watching->sender == NULL && !watching->busy) {
+        const Etcd__WatchRequest *request = stream_receive(call);
+        if (request == NULL)
+            break;
         serve(call, request);
+    }
 }
 
 static void on_closed(struct call *call)
@@ -788,7 +807,7 @@ static void refuse_all(struct call *call)
     char text[DENIAL_TEXT_MAX];
     if (!call_needs_identity(call))
         rpc_fail(call, (struct rpc_error){ GRPC_UNAVAILABLE, "auth was disabled: watch again" });
-    while ((request = stream_receive(call)) != NULL)
+    for (request = stream_receive(call); request != NULL; request = stream_receive(call))
         if (request->create_request != NULL)
             refuse(call, denial_text(watching->no_identity, text));
     /* Only a large first message reserves memory, and it stays allocated until the stream ends.  An
