@@ -2,7 +2,6 @@
  *
  *     forking-client URL CACERT SCENARIO */
 #include "src/client/handle.h"
-#include "src/client/internal.h"
 
 #include <arpa/inet.h>
 #include <err.h>

@@ -9,7 +9,6 @@
 
 #include <holdfast/node_identity.h>
 #include <holdfast/storage.h>
-#include <holdfast/wire.h>
 
 #include <stdatomic.h>
 #include <sys/types.h>
