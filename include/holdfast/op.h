@@ -1,21 +1,26 @@
 /* op.h - requests to the node, and their results.
  *
- * An op is a header that all requests share, and a union with one member for each type.  The
- * submitter sets the request; the node sets the result and calls `done`:
+ * Each request is a `struct op` (an "operation"). The struct has a header that all requests share,
+ * and a union with one member for each type of request. The submitter fills in the request fields.
+ * The node sets the result fields and calls `done`:
  *
- *     struct op op = { .type = OP_GET, .get.key = key, .deadline_ms = due_ms, .done = on_done };
- *     node_submit(node, &op);
- *     ...                    // on_done has run; if op.err is OK, the value is op.get.item.value
- *     op_clear(&op);
+ *       struct op op = { .type = OP_GET, .get.key = key, .deadline_ms = due_ms, .done = on_done };
+ *       node_submit(node, &op);
+ *       ...                    // on_done has run; if op.err is OK, the value is op.get.item.value
+ *       op_clear(&op);
  *
- * Ownership is the same for every type:
+ * The rules of ownership are the same for every type:
  *
- * - The op owns its whole result.  The result stays valid, on any thread and even after the node is
- *   gone, until the op is submitted again or cleared.  Nothing in it points into the node.
- * - Every op is cleared in the end, and before its type changes.  A completed op must not be moved.
- * - What a request points to is borrowed until `done`; only a write's command belongs to the op.
+ *   - The op owns its whole result, and nothing in the result points into the node.  So the result
+ *     stays valid on any thread, even after the node is gone, until the op is submitted again or
+ *     cleared.
+ *   - Call op_clear before discarding an op, and before changing its type.
+ *   - Do not move a completed op in memory, because its result may point into the op itself.
+ *   - Memory that the request fields point to is borrowed until `done` is called.  The exception is
+ *     a write's command, which belongs to the op.
  *
- * From node_submit until `done` the op is the node's: others may only set `cancelled`. */
+ * From node_submit until `done`, only the node may touch the op. Other code may only set
+ * `cancelled`. */
 #ifndef HOLDFAST_OP_H
 #define HOLDFAST_OP_H
 
@@ -38,52 +43,77 @@
 #include <bsd/sys/queue.h>
 #include <stdatomic.h>
 
-/* The member of the union is in parentheses. */
+/* The types of requests. The name in parentheses is the member of the union in `struct op` that has
+ * the type's parameters and result. */
 enum op_type {
-    OP_WRITE,     /* (write) a command through the log; a read-only program runs like a read */
-    OP_KEEPALIVE, /* (keepalive) renews a lease at the leader */
+    /* (write) Applies a command through the Raft log. A transaction that only reads bypasses the
+     * log, and is served like a read. */
+    OP_WRITE,
+    OP_KEEPALIVE, /* (keepalive) Renews a lease at the leader. */
 
-    /* Reads wait until the state is as fresh as `read` demands. */
-    OP_BARRIER,    /* only waits */
-    OP_GET,        /* (get) one key */
-    OP_LIST,       /* (list) a page of keys, or their number */
-    OP_HISTORY,    /* (history) a page of changes, newest first */
-    OP_RESOLVE,    /* (resolve) the revision and the time that `read.at` means */
-    OP_AUTH_LIST,  /* (auth) roles and tokens */
-    OP_LEASE_GET,  /* (lease) one lease and a page of its keys */
-    OP_LEASE_LIST, /* (leases) a page of leases */
+    /* The following types are reads. Each waits until this node's state is as recent as the
+     * request's `read` field demands. */
+    OP_BARRIER, /* Only waits for a recent state, and reads nothing. */
+    OP_GET,     /* (get) Reads one key. */
+    OP_LIST,    /* (list) Reads a page of keys, or counts the keys. */
+    OP_HISTORY, /* (history) Reads a page of past changes, newest first. */
+    /* (resolve) Converts the time or revision in `read.at` to a revision and its time stamp. */
+    OP_RESOLVE,
+    OP_AUTH_LIST,  /* (auth) Lists the roles and tokens. */
+    OP_LEASE_GET,  /* (lease) Reads one lease and a page of its keys. */
+    OP_LEASE_LIST, /* (leases) Reads a page of leases. */
 
-    OP_WATCH,        /* (watch) waits for changes; at its deadline it ends with OK and none */
-    OP_SCAN_WATCHES, /* completes immediately; cancelled watches then end within milliseconds */
-    OP_STATUS,       /* completes immediately: for `status`, `cluster` and `stats` */
-    OP_INFO,         /* (info) the cluster as the leader sees it */
-    OP_CHANGE,       /* (change) changes the members, or transfers leadership */
-    OP_BACKUP_OPEN,  /* (backup_open) makes a snapshot of all applied state */
-    OP_BACKUP_READ,  /* (backup_read) a part of it */
-    OP_BACKUP_CLOSE, /* (backup_close) releases it; completes immediately */
-    OP_DEFRAG,       /* (defrag) replaces this node's files by copies without free pages */
+    /* (watch) Waits for changes to a range of keys. If the deadline passes first, the request ends
+     * with OK and no changes. */
+    OP_WATCH,
+    /* Makes the node look for cancelled watches within milliseconds, and end them. This request
+     * itself completes immediately. */
+    OP_SCAN_WATCHES,
+    /* Completes immediately. It only serves to fill in the request's `status`, `cluster` and
+     * `stats`. */
+    OP_STATUS,
+    OP_INFO,         /* (info) Gets the members' health and progress from the leader. */
+    OP_CHANGE,       /* (change) Changes the members, or transfers leadership. */
+    OP_BACKUP_OPEN,  /* (backup_open) Creates a snapshot of everything applied so far. */
+    OP_BACKUP_READ,  /* (backup_read) Reads a range of bytes from that snapshot. */
+    OP_BACKUP_CLOSE, /* (backup_close) Releases the snapshot, and completes immediately. */
+    OP_DEFRAG,       /* (defrag) Replaces this node's files by copies without free pages. */
 };
 
 /* ---- writes */
 
 struct write_op {
-    /* request */
-    struct blob *command; /* encoded; the node adds the identity to its header.  NULL, from an
-                           * encoder that rejected its input: ERR_TOO_LARGE */
-    struct slice trace;   /* empty, or FORWARD_TRACE_SIZE bytes for the leader */
-    raft_term only_term;  /* dropped unless proposed in this term; 0: any */
-    bool local_only;      /* do not forward; ERR_NO_LEADER on a follower */
-    bool is_cleanup;      /* for a request that has failed: accepted while the node is stopping */
+    /* The submitter sets these fields. */
+    /* The encoded command. The node adds the client's identity to the command's header. An encoder
+     * returns NULL for input that is too large, so a NULL command fails with ERR_TOO_LARGE. */
+    struct blob *command;
+    /* The tracing context that a follower passes to the leader with the command. It is empty, or
+     * has FORWARD_TRACE_SIZE bytes. */
+    struct slice trace;
+    raft_term only_term; /* If not 0, the write fails unless it can be proposed in this term. */
+    /* If true, a follower does not forward the write to the leader, but fails it with
+     * ERR_NO_LEADER. */
+    bool local_only;
+    /* True if the write releases what a failed request has acquired, such as a lock. A node that is
+     * shutting down still accepts such writes. */
+    bool is_cleanup;
 
-    /* result */
-    const struct command_result *result; /* the state machine's, also of a refusal; or NULL */
-    struct write_timing {                /* on the leader; 0: not reached */
-        uint64_t queue_us;               /* until it was proposed */
-        uint64_t replicate_us, log_us;   /* from then until it was committed; durable here */
+    /* The node sets these result fields. */
+    /* The state machine's result, even if the state machine refused the command. NULL if the write
+     * ended without such a result, for example after a timeout. */
+    const struct command_result *result;
+    /* How long the stages of the write took. Only the leader measures them, and a stage that was
+     * not completed has the value 0. */
+    struct write_timing {
+        uint64_t queue_us; /* The time from the submission to the proposal. */
+        /* The time from the proposal until the entry was committed (`replicate_us`), and until it
+         * was on this node's disk (`log_us`). */
+        uint64_t replicate_us, log_us;
     } timing;
 
-    /* private */
-    uint64_t since_us; /* when it was submitted, later when it was proposed */
+    /* The remaining fields are private to the node. */
+    /* The time of the submission. Once the write is proposed, the time of the proposal. */
+    uint64_t since_us;
     struct {
         raft_index index;
         raft_term term;
@@ -92,28 +122,44 @@ struct write_op {
         raft_id leader;
         uint64_t request;
     } forwarded;
-    raft_term confirming_term; /* a keepalive waits for a quorum since this term; else 0 */
-    uint64_t charge;           /* on the leader: the charge that it is known to have */
-    bool is_admitted;          /* that part is set aside for it */
-    /* On the leader: the answer if no space can be found.  ERR_NO_SPACE, or ERR_KEYS_FULL if only
-     * the result for the write's idempotency key did not fit. */
+    /* While a keepalive waits for a quorum to confirm the leader, this is the term in which the
+     * wait began. Otherwise 0. */
+    raft_term confirming_term;
+    /* On the leader, the bytes of disk space that the write is expected to need. */
+    uint64_t charge;
+    bool is_admitted; /* True while the leader has reserved `charge` bytes for this write. */
+    /* The error that the leader returns if it finds no disk space for the write. This is
+     * ERR_NO_SPACE, or ERR_KEYS_FULL if only the result for the write's idempotency key did not
+     * fit. */
     enum err space_err;
     bool is_revert;
-    enum write_cost cost;    /* that its next entry allows */
-    struct budget *budget;   /* that counts it, if it is admitted and expensive */
-    struct program_run *run; /* of a read-only program */
-    bool resent;             /* an earlier copy may have been applied */
+    /* The class of cost with which the write will be proposed. It begins as NOT_EXPENSIVE, and
+     * changes if applying the write turns out to need more. */
+    enum write_cost cost;
+    /* The limit on queued expensive writes against which this write is counted, or NULL if the
+     * write is not counted. */
+    struct budget *budget;
+    /* The progress of a read-only transaction, which may take several iterations of the event
+     * loop. */
+    struct program_run *run;
+    /* True if the write was forwarded again after a change of leader. The old leader may have
+     * applied the first copy. */
+    bool resent;
     struct command_result stored;
-    struct kv_result stored_one; /* a single result without a value needs no allocation */
+    /* Holds the results of the most common write, which has one result and returns no value. That
+     * saves an allocation. */
+    struct kv_result stored_one;
 };
 
-/* It travels to the leader as a command, so the op's `write` is valid too. */
+/* A keepalive travels to the leader as a command. So the node uses the request's `write` member as
+ * well as this struct. */
 struct keepalive_op {
-    /* request */
+    /* The submitter sets these fields. */
     uint64_t lease;
-    bool query_only; /* do not renew */
+    /* If true, the node reports the lease's remaining time, but does not renew it. */
+    bool query_only;
 
-    /* result */
+    /* The node returns the lease's full time to live, and how much of that time is left. */
     uint64_t ttl_ms, remaining_ms;
 };
 
@@ -121,80 +167,129 @@ struct keepalive_op {
 
 enum consistency {
     CONSISTENCY_LINEARIZABLE,
+    /* Like a linearizable read, but the leader skips the round of heartbeats while it holds a
+     * leader lease.  That relies on the clocks' rates (thesis 6.4.1). */
     CONSISTENCY_LEASE,
-    CONSISTENCY_STALE,        /* the local state, even one older than before a restart */
-    CONSISTENCY_SERIALIZABLE, /* stale, but linearizable while the node is `catching_up` */
-    CONSISTENCY_AVAILABLE,    /* linearizable, but serializable as soon as there is no leader */
+    /* Reads this node's state without asking the leader. After a restart, that state may even be
+     * older than what the node has served before. */
+    CONSISTENCY_STALE,
+    /* Reads this node's state without asking the leader. After a restart, though, the read is
+     * linearizable until the node has caught up with what it has served before. */
+    CONSISTENCY_SERIALIZABLE,
+    /* The read is linearizable while a leader is known. Without a leader, it is treated as
+     * CONSISTENCY_SERIALIZABLE instead of failing. */
+    CONSISTENCY_AVAILABLE,
 };
 
+/* What a request does once src/node/requests/reads.c has finished waiting for a recent state. */
 enum read_stage {
     READ_STATE,
-    READ_LARGE,        /* the same, in slices, each in a loop iteration of its own */
-    READ_INDEX_ONLY,   /* for a follower: completes once the index is known */
-    READ_ADMISSION,    /* an op of any type waits for the latest state, then starts */
-    READ_AUTH_RECHECK, /* the same, after the local state has denied it */
+    /* The read is too large to do at once, so it proceeds in parts, over several iterations of the
+     * event loop. */
+    READ_LARGE,
+    /* A follower has asked the leader for a read index. The request completes as soon as that index
+     * is confirmed, and reads nothing. */
+    READ_INDEX_ONLY,
+    /* The request, which may be of any type, has not started yet. It first waits until this node
+     * has applied everything that was committed when it arrived. */
+    READ_ADMISSION,
+    /* This node's state has denied the request a permission, but may be out of date. The request
+     * waits until this node has caught up, and is then checked again. */
+    READ_AUTH_RECHECK,
 };
 
-/* Which state an op reads.  This is in the header because any op may have to wait like a read. */
+/* Selects the state that a request reads. Every request has this struct, because a request of any
+ * type may have to wait for a recent state as a read does. */
 struct read_point {
-    /* request */
+    /* The submitter sets these fields. */
     enum consistency consistency;
-    uint64_t min_revision; /* wait until the store has it; 0: none */
-    uint64_t min_swept;    /* sweep up to this compaction, and wait until that is flushed; 0: no */
-    uint64_t max_stale_ms; /* if stale; UINT64_MAX: any age */
-    /* GET, LIST: */
-    uint64_t revision; /* wait for this revision and read at it; 0: the latest */
-    struct when at;    /* without `revision`; also RESOLVE.  Ages are by this node's clock */
-    uint32_t sub;      /* also see this many changes of the next one (op_read_at) */
-    bool resumed;      /* part of a request that is under way.  It may read a revision that was
-                        * compacted meanwhile, and holds back this node's sweep for a while */
+    uint64_t min_revision; /* If not 0, the read waits until the store has this revision. */
+    /* If not 0, the read waits until the old versions that a compaction at this revision has
+     * dropped are deleted from this node's file. The node starts that deletion at once. */
+    uint64_t min_swept;
+    /* A stale read fails with ERR_TOO_STALE if the state may be older than this. UINT64_MAX accepts
+     * any age. */
+    uint64_t max_stale_ms;
+    /* OP_GET and OP_LIST wait for this revision, and read the keys as they were at it. 0 selects
+     * the latest revision. */
+    uint64_t revision;
+    /* If `revision` is 0, OP_GET and OP_LIST read at this point in the past. OP_RESOLVE converts it
+     * to a revision. An age such as "15m" counts back from this node's clock. */
+    struct when at;
+    /* OP_GET and OP_LIST also see the first `sub` changes of the revision after `revision`. That
+     * shows the state in the middle of a transaction. */
+    uint32_t sub;
+    /* True if this OP_GET or OP_LIST continues an earlier read, for example with the next page. It
+     * may then read a revision that was compacted meanwhile, and this node postpones deleting that
+     * revision for a while. */
+    bool resumed;
 
-    /* result; an op of another type leaves it unchanged */
-    uint64_t staleness_ms;  /* age bound of what was read; 0 if linearizable */
-    uint64_t seen_revision; /* GET, LIST: the revision read; ERR_COMPACTED: the oldest readable;
-                             * ERR_OUT_OF_RANGE, from a future revision in `at`: the latest */
-    uint64_t seen_time_ms;  /* of that revision: after these errors, and for RESOLVE */
+    /* The node sets these result fields. A request that does not read leaves them unchanged. */
+    /* The state that was read is at most this old. 0 for a linearizable read. */
+    uint64_t staleness_ms;
+    /* The revision that OP_GET or OP_LIST has read. After ERR_COMPACTED, this is the oldest
+     * revision that can still be read. After ERR_OUT_OF_RANGE, which means that `at` named a future
+     * revision, it is the latest revision. */
+    uint64_t seen_revision;
+    /* The time stamp of `seen_revision`. It is set for OP_RESOLVE, and after ERR_COMPACTED or
+     * ERR_OUT_OF_RANGE. */
+    uint64_t seen_time_ms;
 
-    /* private */
+    /* The remaining fields are private to the node. */
     enum read_stage stage;
-    raft_index index;           /* to be applied first */
-    struct kv_position view;    /* GET, LIST: chosen when the read begins; until then revision 0 */
-    uint64_t saved_deadline_ms; /* the op's own, during a recheck */
-    uint64_t awaited_pages;     /* GET: it waits until pages_fetched has reached this; 0: no */
-    uint32_t page_waits;        /* how often it has done so */
+    raft_index index; /* The read index: the read waits until this log entry is applied. */
+    /* The fixed point in the history at which OP_GET or OP_LIST reads. Its revision is 0 until the
+     * read begins. */
+    struct kv_position view;
+    /* READ_AUTH_RECHECK shortens the request's deadline, and keeps the original here. */
+    uint64_t saved_deadline_ms;
+    /* If not 0, an OP_GET needs disk pages that are being read in the background. It tries again
+     * when the state store's counter `pages_fetched` has reached this value. */
+    uint64_t awaited_pages;
+    uint32_t page_waits; /* How many times the OP_GET has waited for disk pages. */
 };
 
 struct get_op {
-    struct slice key;       /* request */
-    struct kv_item item;    /* result; without the key */
-    struct key_lease lease; /* result: the item's */
-    struct blob *buffer;    /* private */
+    struct slice key;       /* The submitter sets only this field. */
+    struct kv_item item;    /* The key's value and metadata. item.key is left empty. */
+    struct key_lease lease; /* Describes the lease that the key is bound to, if any. */
+    struct blob *buffer;    /* Owns the bytes of item.value. Private to the node. */
 };
 
-/* The page is full unless the range ends; the node takes as many loop iterations as that needs. */
+/* The node always returns a full page, unless the range of keys ends first. It takes as many
+ * iterations of the event loop as it needs for that. */
 struct list_op {
-    struct list_query query;  /* request */
-    struct list_result page;  /* result; complete.  If it has `more`, see op_next_page */
-    struct key_lease *leases; /* result: of each item; NULL if none of them has a lease */
-    struct blob *after;       /* private: holds query.after */
+    struct list_query query; /* The submitter sets only this field. */
+    /* The keys that were found. If page.more is true, op_next_page prepares the request for the
+     * next page. */
+    struct list_result page;
+    /* The result has one lease here for each item of `page`. NULL if none of the items has a
+     * lease. */
+    struct key_lease *leases;
+    struct blob *after; /* Owns the bytes of query.after for op_next_page. Private to the node. */
 };
 
-/* `read.revision` is that of the first page, or 0. */
+/* To request a later page of the history, set the request's `read.revision` to the revision that
+ * the first page has reported. For the first page it is 0. */
 struct history_op {
-    struct history_query query; /* request */
-    struct history_result page; /* result; complete */
+    struct history_query query; /* The submitter sets the query. */
+    struct history_result page; /* The node returns the changes here. */
 };
 
-struct resolve_op { /* result, also after ERR_COMPACTED */
+struct resolve_op {
+    /* The oldest revision that can still be read, and its time. The node sets this even if the
+     * request fails with ERR_COMPACTED. */
     struct moment oldest;
 };
 
 struct auth_list_op {
-    /* request */
-    bool own;          /* only the caller's own token, if any, and its roles */
-    struct slice user; /* with `own`, only for CREDENTIAL_NODE: the token of this name instead */
+    /* The submitter sets `own` and `user`. */
+    bool own; /* If true, the result has only the caller's own token, if any, and its roles. */
+    /* A request with `own` and CREDENTIAL_NODE has no token of its own. It gets the token with this
+     * name instead. */
+    struct slice user;
 
-    struct auth_list *list; /* result */
+    struct auth_list *list; /* The node returns the roles and tokens here. */
 };
 
 struct lease_entry {
@@ -202,26 +297,36 @@ struct lease_entry {
     uint64_t n_keys;
 };
 
-/* The pages do not show one revision: keys may come and go between them. */
+/* Each page of the lease's keys shows the latest state, so keys may appear or disappear between two
+ * pages. */
 struct lease_get_op {
-    /* request */
+    /* The submitter sets `id` and `after`. */
     uint64_t id;
-    struct blob *after; /* the op's reference; the page begins after this key.  NULL: the first */
+    /* The page begins after this key, or at the first key if this is NULL. op_clear releases the
+     * reference. */
+    struct blob *after;
 
-    /* result */
+    /* The node sets these result fields. */
     bool found;
     struct lease_entry entry;
-    struct list_result keys; /* only keys.  If it has `more`, see op_next_page */
+    /* The names of the lease's keys, without values. If keys.more is true, op_next_page prepares
+     * the request for the next page. */
+    struct list_result keys;
 };
 
-/* Omits single-key leases.  An identity that cannot read all keys sees the leases that it granted,
- * and those with keys that it may all read.  Submitted again, it returns the next page. */
+/* Lists leases, except those that were created implicitly for one key with a time to live. Submit
+ * the same request again to get the next page.
+ *
+ * A client that may not read all keys sees only some leases: those that it has created, and those
+ * that have keys, all of which it may read. */
 struct lease_list_op {
-    /* request */
-    uint64_t after; /* the leases with higher ids; the node advances it */
-    uint32_t limit; /* 1..PAGE_KEYS_MAX */
+    /* The submitter sets `after` and `limit`. */
+    /* The page has only leases with ids above this. The node advances the field to the end of the
+     * page. */
+    uint64_t after;
+    uint32_t limit; /* The most leases to return, from 1 to PAGE_KEYS_MAX. */
 
-    /* result */
+    /* The node returns `n` leases in the array `at`, and sets `more` if further leases exist. */
     uint32_t n;
     struct lease_entry *at;
     bool more;
@@ -229,59 +334,83 @@ struct lease_list_op {
 
 /* ---- watches */
 
-/* A range of keys, and a position in their history that the node advances.  An op returns whole
- * revisions, about WATCH_BYTES of them; only a revision above WATCH_REVISION_BYTES comes in pieces.
- * The next op continues after them, so no change is lost or repeated, and a slow reader pins no
- * memory in the node.  Between ops the submitter may move `next` back to a change that it has seen.
+/* The state of one client's watch: a range of keys, and a position in the history of changes.
  *
- * The first op fails with ERR_COMPACTED if `next` is before the compaction revision, and changes of
- * that revision itself lack their previous versions.  Later ops go on until this node has swept. */
+ * A watch is a series of OP_WATCH requests with the same cursor. Each request returns the next
+ * changes, about WATCH_BYTES of them, and advances the position. So no change is lost or repeated,
+ * and a slow client holds no memory in the node. A request returns whole revisions, unless one
+ * revision exceeds WATCH_REVISION_BYTES. Between two requests, the submitter may move `next` back
+ * to a change that it has already received.
+ *
+ * The first request fails with ERR_COMPACTED if `next` is before the compaction revision. Changes
+ * of the compaction revision itself come without their previous versions. Later requests can read
+ * compacted changes too, until this node has deleted them from its file. */
 struct watch_cursor {
-    struct slice lower, upper; /* see kv_range_contains */
-    struct slice match;        /* as in list_query */
-    struct kv_position next;   /* the first change that was not examined yet */
-    bool previous;             /* include the replaced versions */
-    bool keys_only;            /* leave out all values */
-    bool no_wait;              /* complete without waiting, even if nothing has changed */
-    bool needs_leader;         /* end with ERR_NO_LEADER if the node is cut off from the cluster */
+    /* The watch covers keys with lower <= key < upper. An empty `upper` means no upper bound. */
+    struct slice lower, upper;
+    /* If not empty, only keys that match this pattern (pattern.h) are reported. */
+    struct slice match;
+    /* The position of the first change that the node has not examined yet. */
+    struct kv_position next;
+    bool previous;  /* If true, each change comes with the version that it replaced. */
+    bool keys_only; /* If true, the changes come without values. */
+    /* If true, the request completes even if nothing has changed, instead of waiting for a
+     * change. */
+    bool no_wait;
+    /* If true, the request fails with ERR_NO_LEADER when this node has had no leader for several
+     * seconds. */
+    bool needs_leader;
 
-    uint64_t previous_from; /* private; 0: before the first op */
+    /* The first revision whose changes may come with their previous versions. The submitter leaves
+     * this at 0, and the node sets it in the first request. */
+    uint64_t previous_from;
 };
 
 struct watch_op {
-    struct watch_cursor *cursor; /* request */
+    struct watch_cursor *cursor; /* The submitter sets only this field. */
 
-    /* result */
-    struct kv_page changes; /* in the range, in order: kv_page_next_change */
-    uint64_t oldest;        /* ERR_COMPACTED: the oldest available revision */
+    /* The node returns the changes to the watched keys here, oldest first. Read them with
+     * kv_page_next_change. */
+    struct kv_page changes;
+    uint64_t oldest; /* After ERR_COMPACTED, the oldest revision at which a watch can begin. */
 
-    /* private */
+    /* The remaining fields are private to the node (src/node/requests/watches.c). */
     struct topic *topic;
-    bool is_new; /* it has not had a turn yet */
+    bool is_new; /* True until the node has looked for changes for this request once. */
     TAILQ_ENTRY(op) link;
 };
 
 /* ---- the cluster */
 
 struct info_op {
-    struct leader_view *view; /* result */
-    uint64_t request;         /* private: sent to the leader */
+    struct leader_view *view; /* The node returns the leader's description of the cluster here. */
+    /* On a follower, the id of the message that asks the leader. Private to the node. */
+    uint64_t request;
 };
 
 enum change_stage {
-    CHANGE_WAITING,      /* for a leader, or for earlier changes */
-    CHANGE_ASKING,       /* for members to store entry `index`, since `asked_ms` */
-    CHANGE_PROPOSED,     /* as entry `index` */
-    CHANGE_FORWARDED,    /* see `forwarded` */
-    CHANGE_TRANSFERRING, /* leadership, from `old_leader`, until `transfer_until_ms` */
+    /* The request waits to be started by the leader, or to be forwarded to the leader. */
+    CHANGE_WAITING,
+    /* The leader checks that enough members are alive. Since `asked_ms`, it has waited for them to
+     * store the log entry `index`. */
+    CHANGE_ASKING,
+    /* The leader waits until the configuration in the log entry `index` is applied. */
+    CHANGE_PROPOSED,
+    /* This follower has sent the request to the leader, and waits for the reply. */
+    CHANGE_FORWARDED,
+    /* The request waits until a node other than `old_leader` leads. The old leader gives up at
+     * `transfer_until_ms`. */
+    CHANGE_TRANSFERRING,
 };
 
-/* Safe to retry after an unknown outcome.  MEMBER_LEAD completes when another node leads. */
+/* A request to change the members or the leader. It is safe to retry after an unknown outcome. A
+ * transfer of leadership (MEMBER_LEAD) completes when the new leader is known. */
 struct change_op {
     const struct member_change *request;
-    struct configuration *configuration; /* result: after the change */
+    /* The node returns the configuration after the change here. */
+    struct configuration *configuration;
 
-    /* private */
+    /* The remaining fields are private to the node. */
     enum change_stage stage;
     uint64_t asked_ms, transfer_until_ms;
     raft_index index;
@@ -289,66 +418,96 @@ struct change_op {
     struct forwarded forwarded;
 };
 
-/* ---- backups.  Beyond BACKUPS_MAX: ERR_OVERLOADED.  One that is no longer read may be closed,
- * which fails its reads; so is one that holds space which writes need.  A backup has nothing that
- * was compacted when it was opened.  These ops have no deadline, but a wait can be cancelled. */
+/* ---- backups
+ *
+ * A client opens a backup, reads its bytes, and closes it. The backup contains no version of a key
+ * that was already compacted when the backup was opened. If BACKUPS_MAX backups are open, opening
+ * another fails with ERR_OVERLOADED.
+ *
+ * The node itself may close a backup if its client has stopped reading, or if writes need the disk
+ * space that the backup holds. Further reads then fail. Backup requests ignore their deadline, but
+ * a request that waits to open a backup can be cancelled. */
 
-struct backup_open_op { /* result */
+/* The node sets both fields. Pass `id` to OP_BACKUP_READ and OP_BACKUP_CLOSE. */
+struct backup_open_op {
     uint64_t id;
     struct snapshot_info info;
 };
 
-/* One at a time for each backup. */
+/* Only one read may be pending for each backup. */
 struct backup_read_op {
-    /* request */
+    /* The submitter sets `id`, `offset` and `size`. */
     uint64_t id, offset;
-    size_t size; /* within the file; at most SNAPSHOT_CHUNK_MAX */
+    /* At most SNAPSHOT_CHUNK_MAX. The range must not go beyond the end of the backup. */
+    size_t size;
 
-    struct blob *bytes; /* result */
+    struct blob *bytes; /* The node returns the requested bytes here. */
 };
 
-struct backup_close_op { /* request */
+struct backup_close_op {
     uint64_t id;
 };
 
-/* ---- defragmentation.  Ops that wait share the next run; no deadline.  Afterwards the files
- * have nothing that was compacted when it was submitted.  A refusal may have a `why`. */
+/* ---- defragmentation
+ *
+ * Requests that arrive during a defragmentation wait, and all share the next one. They ignore their
+ * deadline. After a success, the node's files contain no version of a key that was already
+ * compacted when the request was submitted. After a failure, the request's `why` may have a
+ * message. */
 
-struct defrag_op { /* result: the sizes of log and state together */
+struct defrag_op {
+    /* The node returns the combined size of its log file and its state file in these fields. */
     uint64_t bytes_before, bytes_after;
-    enum shortage shortage; /* the cause of ERR_NO_SPACE */
+    enum shortage shortage; /* After ERR_NO_SPACE, this says which resource ran out. */
 };
 
-/* ---- the op */
+/* ---- the fields that all requests share */
 
 struct op {
-    /* request */
+    /* The submitter sets the fields from `type` to `user`. */
     enum op_type type;
-    bool at_leader;        /* do nothing if another node leads and clients can reach it */
-    atomic_bool cancelled; /* any thread may set it at any time.  A read or write then fails soon
-                            * with ERR_OVERLOADED or ERR_NO_LEADER, unless it may have been applied;
-                            * a watch ends as at its deadline */
-    uint64_t deadline_ms;  /* on the host's monotonic clock */
-    uint64_t client;       /* any number.  Clients take turns at large reads and expensive writes */
-    struct credential credential; /* see "Authorization" below */
-    struct auth_need need;        /* in addition to what the type needs */
+    /* If true, and another node with a known HTTP address leads, the request fails at once with
+     * `elsewhere` set. The caller can then redirect its client to the leader. */
+    bool at_leader;
+    /* Any thread may set this at any time to cancel the request. A read or a write then soon fails
+     * with ERR_OVERLOADED or ERR_NO_LEADER. A write that may already have been applied is not
+     * cancelled. A watch ends as if its deadline had passed. */
+    atomic_bool cancelled;
+    uint64_t deadline_ms; /* When the request times out, on the monotonic clock. */
+    /* Any number that identifies the client. Clients take turns at large reads and expensive
+     * writes, so that one client cannot starve the others. */
+    uint64_t client;
+    /* The identity that the client claims. The comment "Authorization" after this struct has the
+     * rules. */
+    struct credential credential;
+    /* Permissions that the request requires in addition to those that its type implies. */
+    struct auth_need need;
     struct read_point read;
-    /* Where to store the node's view at completion (node.h); each may be NULL. */
+    /* When the request completes, the node describes itself in these structs (node.h). Each pointer
+     * may be NULL. */
     struct node_status *status;
     struct node_cluster *cluster;
     struct node_stats *stats;
-    void (*done)(struct op *op); /* called once, on the loop thread, perhaps within node_submit */
+    /* The node calls this once when the request has ended, on the event loop's thread. The call may
+     * happen before node_submit returns. */
+    void (*done)(struct op *op);
     void *user;
 
-    /* result.  Unless it says otherwise, the union has its result only if `err` is OK. */
-    enum err err;         /* ERR_CORRUPT, ERR_IO: the state could not be read */
-    enum outcome outcome; /* of a write, a keepalive or a change */
-    bool elsewhere;       /* `at_leader`, ERR_NO_LEADER: the leader's address is in `status` */
-    char *why;            /* ERR_FORBIDDEN: the missing permission, as auth.h names it.  Other
-                           * errors: a message, or NULL */
-    const char *identity; /* the token's name, "root", or "" if unknown */
+    /* The node sets the fields from `err` to `identity`. The result in the union is valid only if
+     * `err` is OK, unless a field's comment says otherwise. */
+    enum err err; /* ERR_CORRUPT and ERR_IO mean that the node could not read its state. */
+    /* Says whether a write, a keepalive or a membership change took effect. */
+    enum outcome outcome;
+    /* True if the request failed with ERR_NO_LEADER because of `at_leader`. The leader's address is
+     * then in `status`. */
+    bool elsewhere;
+    /* After ERR_FORBIDDEN, this names the missing permission. After other errors, it is a message
+     * for the client, or NULL. */
+    char *why;
+    /* The name of the client's token, or "root", or "" if the client was not identified. */
+    const char *identity;
 
-    TAILQ_ENTRY(op) link; /* private */
+    TAILQ_ENTRY(op) link; /* The node links pending requests into its queues with this field. */
 
     union {
         struct {
@@ -372,46 +531,54 @@ struct op {
     };
 };
 
-/* Authorization.  CREDENTIAL_UNCHECKED is not checked.  CREDENTIAL_ROOT may do everything while its
- * token is valid. Any other op fails with ERR_UNAUTHENTICATED (unknown or expired token, wrong
- * secret) or ERR_FORBIDDEN unless its identity has these permissions in the state that the op sees:
+/* Authorization
  *
- *   GET                     read on the key
- *   LIST                    read on the query's whole range
- *   HISTORY                 read on the key or the prefix
- *   LEASE_GET               read on each key of the page
- *   KEEPALIVE               write on all keys of the lease, unless `query_only`
- *   WATCH                   read on its range; checked on completion and when roles change
- *   AUTH_LIST               AREA_AUTH; with `own`, any valid identity
- *   WRITE                   those of each operation, checked at apply time: a get needs read, a
- *                           prefix delete needs write on the prefix.  A transaction also needs
- *                           those of its comparisons and of the branch not taken.  AREA_AUTH if it
- *                           changes roles or tokens.  To end a lease or to bind a key to it, write
- *                           on all its keys
- *   CHANGE                  AREA_MEMBERS
- *   BACKUP_OPEN and _READ   AREA_BACKUP
- *   DEFRAG                  AREA_OPERATE
- *   any                     `need` as well
+ * A request with CREDENTIAL_UNCHECKED needs no permissions, but is refused if auth was enabled
+ * through etcd's API. CREDENTIAL_ROOT may do everything while its token is valid. Other requests
+ * fail with ERR_UNAUTHENTICATED if the token is unknown or expired, or its secret is wrong. They
+ * fail with ERR_FORBIDDEN unless the client has these permissions in the state that the request
+ * sees:
  *
- * An op is checked on submission, before it waits, and again against the state it reads.  If the
- * local state denies it, it is rechecked against the latest state before the denial is reported.
- * That takes at most a few election timeouts, for up to AUTH_RECHECKS_MAX concurrent ops.
+ *     GET                     read on the key
+ *     LIST                    read on the query's whole range
+ *     HISTORY                 read on the key or the prefix
+ *     LEASE_GET               read on each key of the page
+ *     KEEPALIVE               write on all keys of the lease, unless `query_only` is set
+ *     WATCH                   read on its range, checked on completion and when roles change
+ *     AUTH_LIST               AREA_AUTH; with `own`, any valid identity is enough
+ *     WRITE                   those of each operation, checked when the write is applied.  A get
+ *                             needs read, and a prefix delete needs write on the prefix.  A
+ *                             transaction also needs those of its comparisons, and of the branch
+ *                             not taken.  Changing roles or tokens needs AREA_AUTH.  Ending a
+ *                             lease, or binding a key to it, needs write on all its keys
+ *     CHANGE                  AREA_MEMBERS
+ *     BACKUP_OPEN and _READ   AREA_BACKUP
+ *     DEFRAG                  AREA_OPERATE
+ *     any type                also the permissions in the request's `need` field
+ *
+ * The node checks a request when it is submitted, and again against the state that it reads. The
+ * local state may lag. So before the node reports a denial, it catches up with the leader and
+ * checks once more. That takes at most a few election timeouts, and at most AUTH_RECHECKS_MAX
+ * requests can wait for it at a time.
  *
  * A linearizable read, a write and a CHANGE see every change to roles and tokens that was
- * acknowledged before their submission.  Backups, INFO and STATUS are checked immediately
- * against the local state; to check against the latest, submit a BARRIER with that `need` first.
+ * acknowledged before their submission. Backups, INFO and STATUS are checked only against the local
+ * state. To check them against the latest state, first submit a BARRIER with the same `need`.
  *
- * An OP_WRITE with a command from command_auth.h (command_encode_role, ...) changes roles and
- * tokens, even if auth is off. */
+ * To change roles and tokens, submit an OP_WRITE with a command such as command_encode_role. That
+ * works even if auth is off. */
 
-/* Frees all that the op owns, and zeroes the union.  The rest of the header stays. */
+/* Frees everything that the request owns, and zeroes its union. Shared fields such as `type` and
+ * `done` keep their values. */
 void op_clear(struct op *op);
-/* Frees only the result, as node_submit does: for a submitter that pauses before it resubmits. */
+/* Frees only the request's result. node_submit does this too, so call it only to release the memory
+ * early, when the next submission will not follow soon. */
 void op_clear_result(struct op *op);
-/* Turns an OP_LIST or OP_LEASE_GET that has `more` into the request for the next page, a list in
- * the same view; clears the result. */
+/* Turns a completed OP_LIST or OP_LEASE_GET into the request for its next page, and frees the
+ * current page. Call only if the page has `more` set. An OP_LIST continues at the same revision. */
 void op_next_page(struct op *op);
-/* Makes a GET or LIST a resumed read in this view: that of an earlier op, or of a kv_result. */
+/* Makes an OP_GET or OP_LIST read at the fixed point `view` in the history, as the continuation of
+ * an earlier request. The position comes from that request, or from a struct kv_result. */
 static inline void op_read_at(struct op *op, struct kv_position view)
 {
     op->read.revision = view.revision - 1;
@@ -419,7 +586,7 @@ static inline void op_read_at(struct op *op, struct kv_position view)
     op->read.resumed = true;
 }
 
-/* Both copy their argument into the op.  `why` may be NULL. */
+/* Both functions store a copy of their argument in the request. `why` may be NULL. */
 void op_set_write_result(struct op *op, const struct command_result *result);
 void op_set_why(struct op *op, const char *why);
 
@@ -433,7 +600,7 @@ static inline bool op_is_read(const struct op *op)
     return op->type >= OP_BARRIER && op->type <= OP_LEASE_LIST;
 }
 
-/* NULL also if the op is not a write. */
+/* Returns the state machine's result, or NULL if there is none or the request is not a write. */
 static inline const struct command_result *op_write_result(const struct op *op)
 {
     return op_is_write(op) ? op->write.result : NULL;
