@@ -1,7 +1,9 @@
-/* access.c - authorizes operations against the roles and tokens that this node has applied.
+/* access.c - checks the permissions of client requests against the roles and tokens that this node
+ * has applied.
  *
- * The local state may lag, and lack a token just created through another node.  So a denied op is
- * rechecked against the latest state.  Every node checks a write once more when applying it. */
+ * This node's state may lag. For example, it may lack a token that was just created through another
+ * node. So before a request is denied, the node catches up with the leader and checks again. A
+ * write is checked once more when it is applied, on every node. */
 #include "access.h"
 
 #include <holdfast/auth.h>
@@ -17,7 +19,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* ---- what an op needs */
+/* ---- which permissions a request needs */
 
 static uint32_t areas_of(const struct op *op)
 {
@@ -77,7 +79,9 @@ static enum err authorize_keys(const struct auth_rights *rights, const struct op
     if (op->type == OP_LIST) {
         list_query_range(&op->list.query, buf, &lower, &upper);
         unsigned char part[KEY_SIZE_MAX + 1];
-        if (op->list.query.delimiter.size > 0 && /* it shows only readable keys: see queries.c */
+        /* A list with a delimiter skips the keys that the client may not read (queries.c). So it is
+         * enough that the client may read some part of the range. */
+        if (op->list.query.delimiter.size > 0 &&
             auth_narrow_to_readable(rights, false, part, &lower, &upper))
             return OK;
         return authorize_range(rights, lower, upper, why);
@@ -87,7 +91,8 @@ static enum err authorize_keys(const struct auth_rights *rights, const struct op
     return OK;
 }
 
-/* The keys that the op has read so far. */
+/* Checks that the client may read every key in the page that an OP_LEASE_GET has collected. Before
+ * the read, that page is empty and the check passes. */
 static enum err authorize_lease(const struct auth_rights *rights, const struct op *op, char *why)
 {
     struct kv_item item;
@@ -100,8 +105,9 @@ static enum err authorize_lease(const struct auth_rights *rights, const struct o
     return OK;
 }
 
-/* Only the state has the key for a token from a watch cookie.  If this node lags and lacks the
- * token, the credential stays sealed until the op is checked again. */
+/* A browser's watch cookie carries a token in encrypted ("sealed") form. Decrypting it needs the
+ * token's record from the replicated state. If this node lags and lacks that record, the credential
+ * stays encrypted until the request is checked again. */
 static void unseal(struct node *node, struct credential *credential)
 {
     const struct auth_token *stored = statemachine_token(node->sm, credential->id);
@@ -113,7 +119,7 @@ static enum err check_permissions(struct node *node, struct op *op)
 {
     struct auth_identity identity;
     struct credential *credential = &op->credential;
-    if (op->why != NULL) /* from an earlier check */
+    if (op->why != NULL) /* An earlier check of this request may have left a message. */
         op_set_why(op, NULL);
     if (credential->kind == CREDENTIAL_NODE)
         return OK;
@@ -151,7 +157,8 @@ static enum err check_permissions(struct node *node, struct op *op)
     return err;
 }
 
-/* Clients must not see an unfinished import. */
+/* Whether the request reads or writes keys or leases. Such requests are refused during an import,
+ * because clients must not see half of the imported data. */
 static bool uses_keys(const struct op *op)
 {
     if (op_is_write(op))
@@ -168,7 +175,8 @@ enum err access_check(struct node *node, struct op *op)
 
 /* ---- writes */
 
-/* A command that does not decode is left to the leader. */
+/* Whether the request is a write that uses a feature of a newer cluster version than the one in
+ * effect. Returns false for a malformed command, which the leader will reject. */
 static bool needs_higher_version(const struct node *node, const struct op *op)
 {
     static struct kv_op ops[PROGRAM_OPS_MAX];
@@ -180,7 +188,8 @@ static bool needs_higher_version(const struct node *node, const struct op *op)
            command.version > version;
 }
 
-/* A permitted command carries the identity from now on, also to the leader. */
+/* Checks a request that has not started yet. If it is a permitted write, adds the client's token id
+ * to the command, so that every node can check the permissions again when applying the command. */
 static enum err authorize(struct node *node, struct op *op)
 {
     enum err err = access_check(node, op);
@@ -230,7 +239,7 @@ void access_explain(struct op *op, uint32_t failed_op)
     op_set_why(op, all);
 }
 
-/* ---- on submission */
+/* ---- checking a newly submitted request */
 
 static enum access refuse(struct op *op, enum err err)
 {
@@ -238,7 +247,9 @@ static enum access refuse(struct op *op, enum err err)
     return ACCESS_REFUSED;
 }
 
-/* A denial is final if later entries cannot change it, or if the op does not wait for entries. */
+/* Whether a denial by this node's state can be reported at once, without first catching up with the
+ * leader. That is so if newer log entries cannot change the answer, as for a wrong root token. It
+ * is also so for requests that never wait for the log, such as stale reads and backups. */
 static bool is_final(struct node *node, const struct op *op)
 {
     bool reads = op_is_read(op);
@@ -252,17 +263,23 @@ enum access access_submit(struct node *node, struct op *op)
 {
     enum credential_kind kind = op->credential.kind;
     op->identity = kind == CREDENTIAL_ROOT ? AUTH_ROOT : "";
-    if (op->type == OP_BACKUP_CLOSE) /* a missing permission must not leak a copy */
+    /* Closing must succeed even if the permission was revoked meanwhile. Otherwise the backup's
+     * snapshot would stay open. */
+    if (op->type == OP_BACKUP_CLOSE)
         return ACCESS_GRANTED;
     if (kind == CREDENTIAL_NONE && needs_identity(op))
         return refuse(op, ERR_UNAUTHENTICATED);
     enum err err = authorize(node, op);
-    /* Where there are users, auth may just have been enabled. */
+    /* A membership change bypasses the state machine's permission check. So if a recent entry could
+     * have revoked the client's permission, the change waits until this node has caught up. That
+     * includes a request without credentials once users exist, because auth may just have been
+     * enabled. */
     bool may_change =
         kind == CREDENTIAL_UNCHECKED ? statemachine_has_identities(node->sm) : !is_trusted(op);
     if (err == OK)
         return op->type == OP_CHANGE && may_change ? ACCESS_LATER : ACCESS_GRANTED;
-    if (err == ERR_NOT_FINALIZED) /* this node may be behind */
+    /* The cluster version may have been raised by an entry that this node has not applied yet. */
+    if (err == ERR_NOT_FINALIZED)
         return ACCESS_LATER;
     return is_final(node, op) ? refuse(op, err) : ACCESS_RECHECK;
 }

@@ -1,6 +1,8 @@
-/* access.h - authorization of operations.  op.h lists the permissions that each needs.
+/* access.h - checks whether a client may make a request. op.h lists the permissions that each type
+ * of request needs.
  *
- * Reads the state and modifies only the op; never completes it. */
+ * These functions read the replicated state and modify only the request. They never complete the
+ * request: that is up to the caller. */
 #ifndef NODE_REQUESTS_ACCESS_H
 #define NODE_REQUESTS_ACCESS_H
 
@@ -11,19 +13,27 @@
 
 enum access {
     ACCESS_GRANTED,
-    ACCESS_REFUSED, /* op->err says why */
-    ACCESS_LATER,   /* call access_admit once everything committed so far is applied */
-    ACCESS_RECHECK, /* the same, for an op that the local state denies */
+    ACCESS_REFUSED, /* The request must fail with the error in op->err. */
+    /* The decision needs the latest state. Call access_admit once this node has applied everything
+     * that is committed now. */
+    ACCESS_LATER,
+    /* This node's state denies the request, but may be out of date. Call access_admit once this
+     * node has caught up, and wait only briefly for that. */
+    ACCESS_RECHECK,
 };
 
-/* Checks an op before it waits, since the wait time would reveal a key's activity to unauthorized
- * clients.  Also wraps a write's command with its identity. */
+/* Checks a newly submitted request. This must happen before the request waits for anything, because
+ * the length of the wait would reveal a key's activity to an unauthorized client. If the request is
+ * a permitted write, also adds the client's identity to its command. */
 enum access access_submit(struct node *node, struct op *op);
-/* False: op->err says why. */
+/* Makes the final decision after ACCESS_LATER or ACCESS_RECHECK. If the request is refused, returns
+ * false and sets op->err. */
 bool access_admit(struct node *node, struct op *op);
-/* Checks against the current state.  OK, ERR_UNAUTHENTICATED, ERR_FORBIDDEN. */
+/* Checks the request against this node's current state. Returns OK, ERR_UNAUTHENTICATED,
+ * ERR_FORBIDDEN, or ERR_IMPORTING while an import hides the keys. */
 enum err access_check(struct node *node, struct op *op);
-/* A write was refused when it was applied: sets op->why. */
+/* Sets op->why to the missing permission, after the state machine has refused a write with
+ * ERR_FORBIDDEN. `failed_op` is the index of the refused operation within the transaction. */
 void access_explain(struct op *op, uint32_t failed_op);
 
 #endif

@@ -1,14 +1,23 @@
-/* batching.c - decides whether the leader delays a group commit.  It predicts the number of writes
- * from the last batch, and keeps a balance of the time that waiting saved or wasted. */
+/* batching.c - decides whether the leader delays a group commit to collect more writes.
+ *
+ * The number of writes to expect is the number of clients that were recently waiting for an answer.
+ * The leader waits for that many only while waiting has saved more time than it has wasted.
+ * batching.h has an example. */
 #include "batching.h"
 
 #include <holdfast/arithmetic.h>
 
 enum {
     WAIT_US_MAX = 10 * 1000,
-    RECENT_COMMITS = 4,  /* an older batch says nothing about the next one */
-    BALANCE_COMMITS = 8, /* bounds the balance both ways, so that it follows a changing load */
-    RETRY_BATCHES = 128, /* this many batches make up for wasting the time of one commit */
+    /* If the last batch is older than this many commit times, it does not predict the next batch,
+     * and the leader does not wait. */
+    RECENT_COMMITS = 4,
+    /* The balance of saved and wasted time stays within this many commit times of zero. So old
+     * results cannot outweigh a change in the load. */
+    BALANCE_COMMITS = 8,
+    /* Each batch adds a small credit to the balance, so that the leader eventually tries waiting
+     * again. This many batches make up for one wasted wait. */
+    RETRY_BATCHES = 128,
 };
 
 void batching_arrived(struct batching *batching, uint64_t in_flight)
@@ -28,7 +37,9 @@ bool batching_wait(struct batching *batching, uint64_t commit_us, uint64_t now_u
     return now_us < batching->until_us;
 }
 
-/* A wait that succeeded saved the rest of a commit, for about half of the writes. */
+/* Returns the time that the current wait for more writes has saved, or a negative number for wasted
+ * time. If the expected writes arrived in time, about half of the batch was spared the rest of a
+ * commit. If they did not, the whole wait was wasted. */
 static int64_t gain_us(const struct batching *batching, uint64_t now_us)
 {
     if (batching->until_us == 0)

@@ -1,36 +1,45 @@
-/* batching.h - whether the leader waits for more writes before it starts a commit of its log.
+/* batching.h - decides whether the leader waits for more writes before it starts a commit of its
+ * log.
  *
- * Many clients send their next write as soon as the last one is answered.  If a commit starts
- * whenever the log is idle, they settle into two groups that take turns, and every write waits for
- * two commits.  A short wait for the clients that were just answered merges the groups.
+ * Many clients send their next write as soon as the last one is answered. If a commit starts
+ * whenever the log is idle, those clients settle into two groups that take turns, and every write
+ * waits for two commits. A short wait for the clients that were just answered merges the groups.
  *
- * Other clients do not come back in time.  So the time that waiting has saved or wasted is kept in
- * a balance, and the leader does not wait while that is negative.  This affects latency only.
+ * With clients that pause between writes, such a wait is wasted. So the leader keeps a balance of
+ * the time that waiting has saved or wasted, and does not wait while the balance is negative. A
+ * wrong guess affects only latency.
  *
- * Example: a commit takes 4 ms, and two clients were just answered.  The first one's next write
- * starts a wait of up to 4 ms.  If the second write arrives after 1 ms, both share a commit and the
- * balance gains 1.5 ms.  If it does not arrive, the balance loses 4 ms. */
+ * Example: a commit takes 4 ms, and two clients were just answered. The first client's next write
+ * starts a wait of up to 4 ms. If the second client's write arrives after 1 ms, both writes share a
+ * commit, and the balance gains 1.5 ms. If it does not arrive, the balance loses 4 ms. */
 #ifndef NODE_REQUESTS_BATCHING_H
 #define NODE_REQUESTS_BATCHING_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Starts zeroed. */
+/* Initialise this struct with zeros. */
 struct batching {
-    uint64_t arrived;            /* writes since the last batch */
-    uint64_t expected;           /* peak number of unanswered writes since then */
-    uint64_t batch_us;           /* when that batch was proposed */
-    uint64_t since_us, until_us; /* the current wait; until_us 0: none */
+    uint64_t arrived; /* How many writes have arrived since the last batch was proposed. */
+    /* How many writes the next batch should get. This is the highest number of unanswered writes
+     * since the last batch was proposed. */
+    uint64_t expected;
+    uint64_t batch_us; /* When the last batch was proposed. */
+    /* The start and the end of the current wait for more writes. `until_us` is 0 if no wait has
+     * begun since the last batch. */
+    uint64_t since_us, until_us;
     int64_t balance_us;
 };
 
-/* `in_flight`: entries that are proposed and not applied yet.  `commit_us`: the usual time of a
- * commit. */
+/* Counts a write that has joined the next batch. `in_flight` is the number of entries that are
+ * proposed but not applied yet. */
 void batching_arrived(struct batching *batching, uint64_t in_flight);
-/* Call when the log is idle and writes are ready.  True: a wait begins or continues; call again
- * after an arrival, or at `until_us`.  A timer that fires late counts as wasted time. */
+/* Returns true if the leader should wait for more writes. Call this when the log is idle and writes
+ * are ready. After a true result, call it again when a write arrives, or at `until_us`. `commit_us`
+ * is the usual duration of a commit of the log. */
 bool batching_wait(struct batching *batching, uint64_t commit_us, uint64_t now_us);
+/* Records that a batch was proposed, and adds the result of any wait to the balance. If the timer
+ * for `until_us` has fired late, the extra delay counts as wasted too. */
 void batching_proposed(struct batching *batching, uint64_t in_flight, uint64_t commit_us,
                        uint64_t now_us);
 

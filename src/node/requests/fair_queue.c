@@ -1,4 +1,5 @@
-/* fair_queue.c - keeps a list for each client that has ops, and serves the lists round-robin. */
+/* fair_queue.c - keeps a list of requests for each client, and serves those lists round-robin. A
+ * tree finds the list of a client. */
 #include "fair_queue.h"
 
 #include <holdfast/blob.h>
@@ -9,7 +10,7 @@ struct client_queue {
     RB_ENTRY(client_queue) by_client;
     TAILQ_ENTRY(client_queue) turn;
     uint64_t client;
-    struct op_list ops; /* not empty */
+    struct op_list ops; /* Never empty: the struct is freed with the client's last request. */
 };
 
 static int compare_clients(const struct client_queue *a, const struct client_queue *b)

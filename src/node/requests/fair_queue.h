@@ -1,4 +1,8 @@
-/* fair_queue.h - a queue of ops in which clients (op->client) take turns, one op each. */
+/* fair_queue.h - a queue of requests in which clients take turns, one request each. So a client
+ * with many queued requests delays only itself. op->client identifies the client.
+ *
+ * Example: if client A adds A1, A2 and A3, and then client B adds B1, the requests leave the queue
+ * in the order A1, B1, A2, A3. */
 #ifndef NODE_REQUESTS_FAIR_QUEUE_H
 #define NODE_REQUESTS_FAIR_QUEUE_H
 
@@ -8,23 +12,27 @@
 
 #include <bsd/sys/tree.h>
 
-struct fair_queue { /* an empty one owns no memory */
+/* An empty queue owns no memory, so it needs no cleanup. */
+struct fair_queue {
     RB_HEAD(client_tree, client_queue) by_client;
     TAILQ_HEAD(, client_queue) turns;
 };
 
 enum fair_place {
-    FAIR_LAST,   /* of its client's ops */
-    FAIR_SECOND, /* of those */
-    FAIR_NEXT,   /* of all ops */
+    FAIR_LAST,   /* The request goes after all other requests of its client. */
+    FAIR_SECOND, /* The request goes directly after the first request of its client. */
+    FAIR_NEXT,   /* The request goes before all other requests of all clients. */
 };
 
 void fair_queue_init(struct fair_queue *queue);
 bool fair_queue_is_empty(const struct fair_queue *queue);
-const struct op *fair_queue_peek(const struct fair_queue *queue); /* NULL: it is empty */
+/* Returns the next request without removing it, or NULL if the queue is empty. */
+const struct op *fair_queue_peek(const struct fair_queue *queue);
 void fair_queue_add(struct fair_queue *queue, struct op *op, enum fair_place place);
-struct op *fair_queue_pop(struct fair_queue *queue); /* NULL: it is empty */
-/* Initialises `over` and moves the expired and the cancelled ops to it. */
+/* Removes and returns the next request, or returns NULL if the queue is empty. */
+struct op *fair_queue_pop(struct fair_queue *queue);
+/* Initialises the list `over`, and moves to it all requests that have passed their deadline or were
+ * cancelled. */
 void fair_queue_expire(struct fair_queue *queue, uint64_t now_ms, struct op_list *over);
 
 #endif

@@ -1,9 +1,11 @@
-/* forwarded_requests.c - the leader's side of forwarding: each request from a follower becomes a
- * local op, whose result is sent back.
+/* forwarded_requests.c - the leader's side of forwarding. Each request from a follower becomes a
+ * local request, whose result is sent back to the follower.
  *
- * A request names the term of the leader that it is meant for.  If that term began before this
- * process started, an earlier run may have applied the request, and it must not be applied twice.
- * So such a request is not answered at all. */
+ * The network may delay or repeat a message, and a write must never be applied twice. So a
+ * forwarded request has a unique id, and names the term of the leader that it is meant for. The
+ * leader remembers the ids, but only in memory. If the named term began before this process
+ * started, an earlier process may have applied the request. Such a request gets no answer at all,
+ * because its outcome is unknown. */
 #include "forwarded_requests.h"
 
 #include "../membership/change_requests.h"
@@ -24,13 +26,15 @@
 #include <string.h>
 
 struct remote {
-    struct op op; /* first: freeing it frees all of this */
+    /* This field must come first, because internal_op_done frees the whole struct through a pointer
+     * to `op`. */
+    struct op op;
     struct node *node;
     raft_id from;
     uint64_t request;
     struct member_change change;
     unsigned char trace[FORWARD_TRACE_SIZE];
-    uint64_t arrived_us; /* if it has a trace */
+    uint64_t arrived_us; /* Set only for writes that carry a tracing context. */
 };
 
 static struct remote *remote_new(struct node *node, raft_id from, uint64_t request,
@@ -39,7 +43,9 @@ static struct remote *remote_new(struct node *node, raft_id from, uint64_t reque
     struct remote *remote = memory_new(sizeof *remote);
     *remote = (struct remote){ .node = node, .from = from, .request = request };
     remote->op.type = type;
-    remote->op.client = ~(uint64_t)from; /* unlike the id of any token */
+    /* All requests from one follower count as one client. Inverting the follower's id keeps the
+     * number apart from token ids, which also identify clients. */
+    remote->op.client = ~(uint64_t)from;
     remote->op.done = done;
     remote->op.user = remote;
     return remote;
@@ -70,12 +76,16 @@ static void on_write_done(struct op *op)
     struct remote *remote = op->user;
     struct blob *result = op->write.result != NULL ? result_encode(op->write.result) : NULL;
     struct frame frame = { .type = FRAME_FORWARD_REPLY, .request = remote->request };
-    frame.forward_reply.err = result != NULL ? OK : op->err; /* the result holds its own */
+    /* An encoded result carries its own error code, so the frame's `err` is used only if there is
+     * no result. */
+    frame.forward_reply.err = result != NULL ? OK : op->err;
     frame.forward_reply.outcome = op->outcome;
     if (result != NULL)
         frame.forward_reply.result = blob_slice(result);
     peers_send(remote->node, remote->from, LANE_BULK, true, &frame);
-    if (has_deferred_reads(op->write.result)) /* the follower needs the entry for those */
+    /* The result omits the values of some reads, which the follower must read from its own state.
+     * It can do so only after applying this write, so send it any delayed entries now. */
+    if (has_deferred_reads(op->write.result))
         pacing_flush(remote->node, remote->from);
     const struct node_host *host = &remote->node->host;
     if (op->write.trace.size > 0 && host->traced != NULL)
@@ -113,7 +123,8 @@ static void on_change_done(struct op *op)
     frame.change_reply.outcome = op->outcome;
     if (op->why != NULL)
         frame.change_reply.why = slice_text(op->why);
-    /* Only a faulty peer can leave a leader without its first entry; that has no encoding. */
+    /* The configuration of a cluster that is still bootstrapping cannot be encoded, so it is left
+     * out. A leader can be in that state only because of a faulty peer. */
     if (op->change.configuration != NULL && !op->change.configuration->members.bootstrapping) {
         configuration = configuration_encode(op->change.configuration);
         frame.change_reply.configuration = blob_slice(configuration);
@@ -155,6 +166,8 @@ void forwarded_on_read_index(struct node *node, raft_id from, const struct frame
         refuse(node, &remote->op);
         return;
     }
-    pacing_flush(node, from); /* the follower's read will wait for the committed entries */
+    /* The follower's read will wait until the follower has applied the committed entries. So send
+     * any entries that are being delayed for batching now. */
+    pacing_flush(node, from);
     reads_submit_index_only(node, &remote->op);
 }

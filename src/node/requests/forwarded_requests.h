@@ -1,4 +1,8 @@
-/* forwarded_requests.h - client requests that followers forward to the leader. */
+/* forwarded_requests.h - the leader's handlers for client requests that followers forward to it.
+ *
+ * Each function takes a message from the follower `from`, and sends the reply once the request has
+ * ended. A node that does not lead replies with a refusal. A write or a membership change that may
+ * be a duplicate gets no reply. */
 #ifndef NODE_REQUESTS_FORWARDED_REQUESTS_H
 #define NODE_REQUESTS_FORWARDED_REQUESTS_H
 

@@ -1,7 +1,13 @@
-/* history_retention.c - proposes compactions, and schedules this node's sweeps.
+/* history_retention.c - limits the history of old versions of keys. That takes two steps:
  *
- * The history is as long as configured.  It is cut earlier when a majority has no space for a
- * write, but not for a minority, which falls behind instead. */
+ *   - A *compaction* is a log entry, proposed by the leader.  It declares that revisions before a
+ *     given one can no longer be read, but deletes nothing.
+ *   - A *sweep* deletes the compacted versions from one node's state.  Each node schedules its own
+ *     sweeps, so that its reads in progress can finish first.
+ *
+ * Normally the history keeps its configured size and age. The leader compacts earlier if a majority
+ * has no disk space for a write. It does not do so for a minority: those members fall behind
+ * instead. */
 
 #include "history_retention.h"
 
@@ -26,30 +32,58 @@
 #include <inttypes.h>
 
 enum {
-    STEPS = 8, /* a compaction drops about 1/STEPS of the history, a sweep 1/STEPS of the state */
+    /* Old versions are removed in portions. A compaction waits until it can drop about 1/STEPS of
+     * the history. Deleting the compacted versions is worthwhile once they make up 1/STEPS of the
+     * state. */
+    STEPS = 8,
     CHECK_MS = 20,
+    /* When disk space is short, the first compaction keeps the revisions of this last period. */
     SPARED_MS = 5000,
     WARN_MS = 60 * 1000,
-    RECENT_MS = 10 * 60 * 1000,  /* the status reports an early compaction this long */
-    SWEEP_DELAY_MIN_MS = 1000,   /* reads that have just begun get to hold their revision */
-    SWEEP_DELAY_MS = 5000,       /* per GiB of state, rounded up */
-    HOLD_MS = 30 * 1000,         /* a hold lasts one to two of these periods, */
-    HOLD_MAX_MS = 5 * 60 * 1000, /* and holds delay a sweep by no more than this */
+    /* For this long after a lack of disk space has forced a compaction, the node's status reports
+     * it. */
+    RECENT_MS = 10 * 60 * 1000,
+    /* A node waits at least this long before it deletes compacted versions. So reads that have just
+     * begun have time to call retention_hold. */
+    SWEEP_DELAY_MIN_MS = 1000,
+    /* If there is little to delete, the node waits this long for each GiB of its state, rounded up,
+     * so that more can accumulate. */
+    SWEEP_DELAY_MS = 5000,
+    /* A call of retention_hold protects a revision for one to two periods of this length. */
+    HOLD_MS = 30 * 1000,
+    /* Reads cannot postpone the deletion of compacted versions for longer than this. */
+    HOLD_MAX_MS = 5 * 60 * 1000,
 };
 
 struct retention {
-    uint64_t check_ms, age_check_ms, warn_ms; /* not before these */
-    uint64_t early_until_ms;                  /* an early compaction is recent until then */
-    uint64_t spared_ms;                       /* when one last spared the newest revisions */
-    uint64_t cut_bytes, cut_ms; /* the last cut of this shortage (0: none), and its time */
-    uint64_t limit_bytes;       /* the size of the history after that cut */
-    uint64_t frozen_bytes;      /* see limit_for_copies; 0: the history may grow */
-    uint64_t held[2];   /* the oldest revision read in this period and the last; UINT64_MAX: none */
-    uint64_t period_ms; /* when this one ends */
-    uint64_t active, active_until_ms; /* the oldest revision that is being read right now */
-    uint64_t target, target_ms;       /* the compaction revision to sweep to, and since when */
-    bool is_worthwhile;               /* sweeping to `target` frees a step */
-    bool needs_space;                 /* the sweep under way began because space is short */
+    /* The earliest times for the next check of the history's size, the next check of its age, and
+     * the next warning about an early compaction. */
+    uint64_t check_ms, age_check_ms, warn_ms;
+    /* Until this time, the status reports that a lack of disk space has forced a compaction. */
+    uint64_t early_until_ms;
+    /* When a compaction for lack of space last kept the newest revisions (see
+     * spare_last_seconds). */
+    uint64_t spared_ms;
+    /* How many bytes of history the leader last decided to drop for lack of disk space, and when.
+     * `cut_bytes` is 0 while space is not short. */
+    uint64_t cut_bytes, cut_ms;
+    uint64_t limit_bytes; /* The size that the history should have after dropping `cut_bytes`. */
+    /* The size at which the history has stopped growing, to protect a two-node cluster's disks (see
+     * limit_for_copies). 0 if the history may grow. */
+    uint64_t frozen_bytes;
+    /* The oldest revision that reads have asked to keep: [0] in the current period of HOLD_MS, and
+     * [1] in the previous period. UINT64_MAX means that no read has asked. */
+    uint64_t held[2];
+    uint64_t period_ms; /* When the current period of HOLD_MS ends. */
+    /* `active` is the oldest revision that a read has used within about the last second. The value
+     * is outdated after `active_until_ms`. */
+    uint64_t active, active_until_ms;
+    /* The node plans to delete the old versions up to the revision `target`. It made that plan at
+     * `target_ms`. */
+    uint64_t target, target_ms;
+    bool is_worthwhile; /* True if deleting up to `target` frees at least 1/STEPS of the state. */
+    /* True if disk space was short when the current deletion of old versions began. */
+    bool needs_space;
 };
 
 void retention_start(struct node *node)
@@ -58,7 +92,7 @@ void retention_start(struct node *node)
     node->retention->held[0] = node->retention->held[1] = UINT64_MAX;
 }
 
-/* ---- compacting, on the leader */
+/* ---- the leader proposes compactions */
 
 static void on_compacted(struct op *op)
 {
@@ -78,7 +112,8 @@ static void warn_of_shortage(struct node *node, uint64_t revision, uint64_t now_
                   statemachine_history_bytes(node->sm));
 }
 
-/* Revisions made before this time are too old; 0: none are, or it is not time to look. */
+/* Returns the wall-clock time before which revisions exceed the configured age of the history.
+ * Returns 0 if there is no limit on the age, or if the age was checked only recently. */
 static uint64_t age_limit(struct node *node, uint64_t now_ms)
 {
     uint64_t age_ms = node->config.history_age_ms, wall_ms = node->host.wall_ms(node->host.arg);
@@ -88,8 +123,11 @@ static uint64_t age_limit(struct node *node, uint64_t now_ms)
     return wall_ms - age_ms;
 }
 
-/* Paged lists and watchers need the last seconds of history.  So a shortage of space first compacts
- * only older revisions, and waits briefly for their sweep. */
+/* Returns the revision to compact at when disk space is short, which is at most `revision`.
+ *
+ * Paged lists and watchers need the last few seconds of history. So the first compaction drops only
+ * revisions that are older than SPARED_MS. If space is still short a moment later, after the nodes
+ * have had time to delete those, the full `revision` is returned. */
 static uint64_t spare_last_seconds(struct node *node, uint64_t revision, uint64_t now_ms)
 {
     struct retention *retention = node->retention;
@@ -105,8 +143,12 @@ static uint64_t spare_last_seconds(struct node *node, uint64_t revision, uint64_
     return min_u64(old, revision);
 }
 
-/* Only the sweep shows how much a cut frees.  So the first cut is one step, and while the shortage
- * lasts, larger ones follow.  The third takes all, while a write is still waiting. */
+/* Returns the size in bytes to which the history must shrink so that a waiting write finds disk
+ * space. Returns UINT64_MAX if space is not short.
+ *
+ * How much space a compaction frees is known only after the nodes have deleted the versions. So the
+ * leader begins with an eighth of the history, and drops four times as much on each further
+ * attempt. The third attempt drops all history, and comes before the waiting write times out. */
 static uint64_t limit_for_writes(struct node *node, uint64_t history, uint64_t now_ms)
 {
     struct retention *retention = node->retention;
@@ -124,8 +166,12 @@ static uint64_t limit_for_writes(struct node *node, uint64_t history, uint64_t n
     return retention->limit_bytes;
 }
 
-/* With a witness, a node that falls behind leaves one copy.  So the history stops growing before it
- * fills either disk.  It does not shrink, because the shortage may be brief. */
+/* Returns a limit on the history's size in bytes for a cluster of two nodes and a witness, or
+ * UINT64_MAX if no limit is needed.
+ *
+ * If the disk of either node fills up, new writes have only one copy. So the history stops growing
+ * when the free space is less than half of the history's size. The history is not shrunk further,
+ * because the shortage may be brief. */
 static uint64_t limit_for_copies(struct node *node, uint64_t history)
 {
     uint64_t *frozen = &node->retention->frozen_bytes;
@@ -151,7 +197,9 @@ static void compact(struct node *node, uint64_t now_ms)
         return;
     enum err err = statemachine_find_compaction(node->sm, wanted, before_ms, &revision);
     node_damaged(node, err);
-    if (err == OK && is_short && revision == compacted) /* the oldest revision alone is too large */
+    /* The search keeps at least `wanted` bytes, so it finds nothing to drop if the oldest revision
+     * is large. Space is short, so drop that one revision anyway. */
+    if (err == OK && is_short && revision == compacted)
         revision =
             min_u64((compacted > 0 ? compacted : 1) + 1, statemachine_applied_revision(node->sm));
     if (err != OK || revision <= compacted)
@@ -172,7 +220,7 @@ bool retention_compacted_early(const struct node *node)
     return node_now(node) < node->retention->early_until_ms;
 }
 
-/* ---- sweeping, on every node */
+/* ---- every node deletes ("sweeps") the compacted versions from its own state */
 
 void retention_hold(struct node *node, uint64_t revision)
 {
@@ -194,7 +242,9 @@ static void expire_holds(struct retention *retention, uint64_t now_ms)
     retention->held[0] = UINT64_MAX;
 }
 
-/* A sweep rewrites pages all over the file, so it waits until it has enough to delete. */
+/* Decides whether to begin a sweep, which deletes compacted versions from the state. A sweep
+ * rewrites pages all over the file, so normally it waits until there is enough to delete. It also
+ * waits for reads that still use old revisions. The less disk space is free, the less it waits. */
 static void begin_sweep_if_due(struct node *node, uint64_t now_ms)
 {
     struct retention *retention = node->retention;
@@ -213,7 +263,9 @@ static void begin_sweep_if_due(struct node *node, uint64_t now_ms)
     bool cuts_off_a_read =
         now_ms < retention->active_until_ms && retention->active < node->demanded_sweep;
     retention->needs_space = free_bytes / 2 <= unswept;
-    if (free_bytes <= unswept / 2) /* soon writes would be refused */
+    /* Writes would soon be refused for lack of space, so delete everything that is compacted, even
+     * if reads still use it. */
+    if (free_bytes <= unswept / 2)
         statemachine_begin_sweep(node->sm, UINT64_MAX);
     else if (node->demanded_sweep > statemachine_horizon(node->sm) && !cuts_off_a_read)
         statemachine_begin_sweep(node->sm, node->demanded_sweep);
@@ -233,8 +285,10 @@ static bool is_sweep_urgent(const struct node *node)
            space_last_sample(node)->is_tight;
 }
 
-/* Until it is urgent, a sweep takes short turns, and leaves the write buffer to writes during a
- * flush.  The end of the flush wakes the node. */
+/* Continues to delete compacted versions, within this iteration's budget of processor time. Unless
+ * that is urgent, it uses only a small part of the budget. It also pauses while the write buffer is
+ * being flushed, to leave the remaining buffer space to client writes. The end of the flush wakes
+ * the node again. */
 static void sweep(struct node *node)
 {
     bool is_urgent = is_sweep_urgent(node);

@@ -1,7 +1,8 @@
-/* history_retention.h - how long past revisions are kept.
+/* history_retention.h - decides how long past revisions are kept.
  *
- * The leader proposes compactions: by size, by age, and when a majority is short of space.  Every
- * node then sweeps in its own time, and waits for the reads that are under way. */
+ * The leader proposes a compaction when the history is too large or too old, or when a majority is
+ * short of disk space. Every node then deletes the compacted versions on its own schedule, after
+ * its reads in progress have finished. */
 #ifndef NODE_REQUESTS_HISTORY_RETENTION_H
 #define NODE_REQUESTS_HISTORY_RETENTION_H
 
@@ -9,9 +10,11 @@
 
 void retention_start(struct node *node);
 void retention_run(struct node *node);
-bool retention_compacted_early(const struct node *node); /* within the last ten minutes */
-/* A read of this revision will continue soon.  The sweep waits for it for a while, unless the
- * storage is full. */
+/* Returns true if a lack of disk space has made this node, as leader, compact the history within
+ * the last ten minutes. */
+bool retention_compacted_early(const struct node *node);
+/* Announces that a read of `revision` will continue soon. This node then postpones deleting that
+ * revision for a while, even if it is compacted, unless the disk is nearly full. */
 void retention_hold(struct node *node, uint64_t revision);
 
 #endif

@@ -1,5 +1,8 @@
-/* leader_info.c - fetches the leader's view of the cluster (OP_INFO).  The view names members only
- * by id, so a follower returns it once it has applied up to the leader's commit index. */
+/* leader_info.c - answers OP_INFO with the leader's description of the cluster (struct
+ * leader_view): each member's progress and health, and how many voters may fail.
+ *
+ * A follower asks the leader for the description, which names members only by id. The follower then
+ * waits until it has applied the leader's commit index, so that it knows those members' names. */
 #include "leader_info.h"
 
 #include "../health/blocked_links.h"
@@ -18,22 +21,28 @@
 #include <holdfast/peer.h>
 #include <holdfast/statemachine.h>
 
-enum { TIMEOUT_MS = 500 }; /* after this the client gets this node's own view */
+/* A follower waits at least this long for the leader's answer. After a timeout, the client gets
+ * only what this node knows by itself. */
+enum { TIMEOUT_MS = 500 };
 
-/* ---- how many voters may fail, and which may not (docs/internals/HEALTH.md).  Tries each set of
- * voters that could fail, and checks whether the rest would serve.
+/* ---- fault tolerance (docs/internals/HEALTH.md)
  *
- *     node1 (leader) ------- node2        node2 or the witness may fail: node1 keeps a majority.
- *           |                  x          node1 may not: node2 cannot get the witness's vote.
- *           +-------------- witness
+ * Counting healthy voters is not enough, because some of them may be unable to reach each other. So
+ * the leader tries each set of voters that could fail, and checks whether the others could still
+ * serve. In this example, the link between node2 and the witness is cut:
  *
- * A set has one bit for each member of the view. */
+ *       node1 (leader) ------- node2        node2 or the witness may fail: node1 keeps a majority.
+ *             |                  x          node1 must not: node2 cannot get the witness's vote.
+ *             +-------------- witness
+ *
+ * A set of members is a bit mask, in which bit i stands for member i of the configuration. */
 
 struct graph {
     const struct raft *raft;
     uint32_t n;
     unsigned leader, witnesses;
-    unsigned reaches[MEMBERS_MAX]; /* the member itself included */
+    /* reaches[i] is the set of members that member i can reach, including itself. */
+    unsigned reaches[MEMBERS_MAX];
 };
 
 static bool is_majority(const struct graph *graph, unsigned set)
@@ -44,8 +53,11 @@ static bool is_majority(const struct graph *graph, unsigned set)
     return raft_majority_bound(graph->raft, is_missing) == 0;
 }
 
-/* A survivor that reaches no majority cannot be elected.  It may have the longest log, so the
- * others cannot count on its vote either.  Among those that remain, the longest log wins. */
+/* Whether the voters in the set `alive` are certain to elect a leader.
+ *
+ * A node that reaches no majority cannot be elected. Its log may also be the longest, so it may
+ * refuse to vote for the others. Such nodes are removed from the set until none is left to remove.
+ * If a node with data remains, the one with the longest log can win. */
 static bool can_elect(const struct graph *graph, unsigned alive)
 {
     for (unsigned before = 0; alive != before;) {
@@ -57,7 +69,8 @@ static bool can_elect(const struct graph *graph, unsigned alive)
     return (alive & ~graph->witnesses) != 0;
 }
 
-/* The leader reaches every member that counts. */
+/* Whether the cluster keeps serving with only the voters in the set `alive`. If the leader is among
+ * them, a majority is enough, because the leader reaches every voter that it considers healthy. */
 static bool serves(const struct graph *graph, unsigned alive)
 {
     return alive & graph->leader ? is_majority(graph, alive) : can_elect(graph, alive);
@@ -69,16 +82,22 @@ static bool has_answer(const struct node *node, raft_id from, raft_id to)
     return peer == NULL || measured_round_trip_us(&peer->report.measured, to) > 0;
 }
 
-/* A round trip proves both directions, and a witness measures none.  The leader's own links are
- * part of its verdicts. */
+/* Whether the members `a` and `b` can reach each other. A round trip that either of them has
+ * measured proves both directions, which matters because a witness measures none. Links of the
+ * leader itself pass the check for round trips, since a member that the leader cannot reach already
+ * counts as unhealthy. */
 static bool is_linked(const struct node *node, raft_id a, raft_id b)
 {
     return a == b ||
            ((has_answer(node, a, b) || has_answer(node, b, a)) && !blocked_between(node, a, b));
 }
 
-/* A full member counts only if writes are refused anyway.  One that is behind never does: writes
- * would wait for it, or the witness would refuse it. */
+/* Returns the set of voters that are healthy enough to count towards a majority, and marks the
+ * other voters as `is_weak`.
+ *
+ * A voter with a full disk counts only if a majority is full, since new data is then refused
+ * anyway. A voter that lags never counts: writes would have to wait for it, or the witness would
+ * refuse to vote for it. */
 static unsigned find_sound_voters(const struct node *node, struct leader_view *view)
 {
     const struct raft_members *members = raft_members(node->raft, NULL, NULL);
@@ -93,7 +112,8 @@ static unsigned find_sound_voters(const struct node *node, struct leader_view *v
     return sound;
 }
 
-/* Completes a view that has the members, in the core's order, and their health. */
+/* Computes how many voters may fail, and which voters the cluster cannot do without. `view` must
+ * already have the members and their health, in the order of the Raft core's configuration. */
 static void judge_tolerance(const struct node *node, struct leader_view *view)
 {
     const struct raft_members *members = raft_members(node->raft, NULL, NULL);
@@ -109,14 +129,16 @@ static void judge_tolerance(const struct node *node, struct leader_view *view)
     }
     for (uint32_t i = 0; i < view->n; i++)
         view->members[i].is_needed = (sound >> i & 1) && !serves(&graph, sound & ~(1u << i));
-    int fatal = serves(&graph, sound) ? VOTERS_MAX / 2 + 1 : 1; /* the fewest that stop it */
+    /* `fatal` becomes the smallest number of failed voters that stops the cluster. The loop visits
+     * every non-empty subset of `sound`. */
+    int fatal = serves(&graph, sound) ? VOTERS_MAX / 2 + 1 : 1;
     for (unsigned failed = sound; failed != 0; failed = (failed - 1) & sound)
         if (__builtin_popcount(failed) < fatal && !serves(&graph, sound & ~failed))
             fatal = __builtin_popcount(failed);
     view->may_fail = (uint8_t)(fatal - 1);
 }
 
-/* ---- the view */
+/* ---- building the leader's description, and fetching it from a follower */
 
 static void fill_view(struct node *node, struct leader_view *view)
 {
@@ -210,7 +232,9 @@ void info_applied(struct node *node)
             (view->commit > statemachine_applied(node->sm) && !node_is_witness(node)))
             continue;
         TAILQ_REMOVE(&node->infos, op, link);
-        /* A witness's roster lags until its next report, and must not pass for the leader's. */
+        /* A witness has no log, and learns of membership changes only from the reply to its next
+         * status report. If its list of members differs from the leader's, the request fails, so
+         * that the client does not take the outdated list for the leader's. */
         bool is_stale = node_is_witness(node) && !has_same_members(node, view);
         node_complete(node, op, is_stale ? ERR_NO_LEADER : OK);
     }

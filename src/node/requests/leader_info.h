@@ -1,4 +1,6 @@
-/* leader_info.h - the cluster as the leader sees it (OP_INFO). */
+/* leader_info.h - answers requests for the leader's description of the cluster (OP_INFO). The
+ * leader answers at once. A follower asks the leader, and fails the request with ERR_NO_LEADER if
+ * no answer arrives. */
 #ifndef NODE_REQUESTS_LEADER_INFO_H
 #define NODE_REQUESTS_LEADER_INFO_H
 
@@ -9,8 +11,11 @@
 #include <holdfast/raft.h>
 
 void info_submit(struct node *node, struct op *op);
+/* Call after applying entries. Completes the requests that have the leader's answer, and were
+ * waiting for this node to reach the leader's commit index. */
 void info_applied(struct node *node);
-void info_expire(struct node *node, uint64_t now_ms); /* UINT64_MAX: ends all */
+/* Fails the requests whose deadline has passed at `now_ms`. UINT64_MAX fails all requests. */
+void info_expire(struct node *node, uint64_t now_ms);
 void info_on_request(struct node *node, raft_id from, const struct frame *frame);
 void info_on_reply(struct node *node, raft_id from, const struct frame *frame);
 

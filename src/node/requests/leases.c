@@ -1,19 +1,23 @@
-/* leases.c - renews and ends leases.  The leader decides when a lease expires, by its own monotonic
+/* leases.c - renews and ends leases. The leader decides when a lease expires, by its own monotonic
  * clock.
  *
- * A client may count on its lease from the moment when it *sent* the last keepalive that was
- * answered.  So a lease must never end earlier, under any leader:
+ * A client may rely on its lease for the full time to live, counted from the moment when it *sent*
+ * the last keepalive that was answered. A lease must never end earlier, even if the leader changes.
+ * These rules ensure that:
  *
- * - A keepalive is answered once a majority has confirmed that this node still leads, as for a
- *   linearizable read.  Any later leader was elected after that moment, and gives each lease its
- *   full time again, less what it has certainly spent without a keepalive (the lease clock).
- * - Once the end was proposed it is irreversible in this term: the entry may be applied whatever
- *   this node answers.  A later leader has applied it, or its log does not have it, before it
- *   answers a keepalive.
- * - An end that still waits to be proposed is dropped with its term, even if this node leads again.
+ *   - The leader answers a keepalive only after a majority has confirmed that it still leads, as
+ *     for a linearizable read.  So any later leader was elected after the keepalive was sent.  That
+ *     leader gives each lease its full time again, minus the time that the lease has certainly
+ *     spent without a keepalive (see "the lease clock" below).
+ *   - Once the leader has proposed the end of a lease, it refuses keepalives for that lease,
+ *     because the entry may be applied at any moment.  A later leader answers keepalives only when
+ *     it has applied all earlier entries, including such an end.
+ *   - An expiry that is still queued when the term ends is dropped, even if this node leads again.
+ *     Another leader may have renewed the lease in between.
  *
- * The state machine keeps the leases sorted by `due_ms`.  A deadline holds only for the term that
- * set it, so those of earlier terms come first, and a new leader revisits them. */
+ * The state machine keeps the leases sorted by deadline (`due_ms`). A deadline is valid only in the
+ * term that has set it. Deadlines of earlier terms sort first, so a new leader recomputes them
+ * all. */
 #include "leases.h"
 
 #include "../modes.h"
@@ -34,26 +38,37 @@
 
 #include <stdlib.h>
 
-/* ---- the lease clock lets a new leader continue a lease's time, instead of starting it again.
+/* ---- the lease clock
  *
- * Keepalives are not logged, so a new leader cannot know how much of a lease is left.  But it can
- * know for how long a lease has certainly had none.  While there are leases that were not renewed
- * in its term, a leader adds the time for which it has led to the *lease clock* in the replicated
- * state, and each such lease is *timed*: it records the clock's value once.  The first keepalive in
- * a term is answered only after the log has taken that record back.
+ * Keepalives are not logged, so a new leader cannot know how much of a lease's time is left. If it
+ * simply restarted every lease, frequent elections would keep an abandoned lease alive forever.
+ *
+ * The *lease clock* is a counter of milliseconds in the replicated state. While some lease has not
+ * been renewed in the current term, the leader regularly logs for how long it has led, which
+ * advances the clock. Each such lease records the clock's value once, and is then called *timed*. A
+ * new leader subtracts that value from the clock, and so knows for how long the lease has certainly
+ * had no keepalive. The first keepalive in a term is answered only after a log entry has erased the
+ * lease's recorded value.
  *
  * docs/internals/REQUESTS.md, "Leases", shows why no lease ends early, and how late it may end. */
 
 enum {
     INTERVAL_MIN_MS = 20,
-    INTERVAL_PART = 20, /* of the shortest time to live, and of the term so far */
+    /* The leader logs the elapsed time at intervals of 1/INTERVAL_PART of the shortest time to
+     * live. An election loses the time since the last such entry, so a lease may end that much
+     * later. */
+    INTERVAL_PART = 20,
 };
 
 struct lease_clock {
-    raft_term term;        /* led by this node, with all earlier entries applied */
-    uint64_t inherited_ms; /* the clock's value then */
-    uint64_t counted_ms;   /* up to here its time has been proposed, or was not needed */
-    bool has_inherited;    /* leases of earlier terms may still be silent */
+    /* The last term in which this node was leader and had applied all entries of earlier terms. */
+    raft_term term;
+    uint64_t inherited_ms; /* The value of the replicated lease clock at the start of `term`. */
+    /* The leader's time up to this moment has been proposed for the lease clock, or no lease needed
+     * it to be counted. */
+    uint64_t counted_ms;
+    /* True if leases from earlier terms may still be without a keepalive in this term. */
+    bool has_inherited;
 };
 
 static bool is_running(const struct node *node)
@@ -61,30 +76,38 @@ static bool is_running(const struct node *node)
     return node->role == RAFT_LEADER && node->lease_clock->term == node->term;
 }
 
-/* For how long the lease had certainly been without a keepalive when this node was elected. */
+/* Returns for how long the lease had certainly been without a keepalive when this node was elected,
+ * or 0 if that is unknown. */
 static uint64_t lease_clock_silence_ms(const struct node *node, const struct lease *lease)
 {
     bool is_known = is_running(node) && lease->renewal == LEASE_TIMED;
     return is_known ? excess(node->lease_clock->inherited_ms, lease->silent_since_ms) : 0;
 }
 
+/* Returns when the leader must next log its elapsed time, or UINT64_MAX if no lease needs that. */
 static uint64_t lease_clock_deadline(const struct node *node)
 {
     const struct lease_clock *clock = node->lease_clock;
     uint64_t span_ms = statemachine_silent_ttl_ms(node->sm, node->term);
     if (!is_running(node) || !modes_can_begin_own_work(node) || span_ms == UINT64_MAX)
         return UINT64_MAX;
-    if (clock->has_inherited) /* they lose an interval at each election, however many follow */
+    /* Each election loses the time since the last logged interval. If terms are short, leases from
+     * earlier terms would then never expire. So the intervals are also kept short in relation to
+     * the length of this term so far. */
+    if (clock->has_inherited)
         span_ms = min_u64(span_ms, clock->counted_ms - node->led_since_ms);
     return clock->counted_ms + max_u64(span_ms / INTERVAL_PART, INTERVAL_MIN_MS);
 }
 
-/* On the leader.  False: it has not applied all earlier entries yet. */
+/* On the leader, proposes an entry that advances the lease clock, if one is due. Returns false if
+ * the leader has not yet applied all entries of earlier terms. */
 static bool lease_clock_run(struct node *node)
 {
     struct lease_clock *clock = node->lease_clock;
     raft_index last = raft_last_index(node->raft);
-    uint64_t now_ms = node_now(node); /* after every entry up to `last` was requested */
+    /* Read the time after `last`, so that every lease granted up to that entry was requested before
+     * `now_ms`. */
+    uint64_t now_ms = node_now(node);
     if (node->led_term != node->term) {
         node->led_term = node->term;
         node->led_since_ms = now_ms;
@@ -109,21 +132,25 @@ static bool lease_clock_run(struct node *node)
 
 /* ---- deadlines */
 
-enum { DRIFT = 1000 }; /* clocks may differ by one part in this many */
+/* The clocks of the leader and a client may differ in speed by one part in this many. Each lease
+ * gets that much extra time. */
+enum { DRIFT = 1000 };
 
 static uint64_t full_ms(const struct lease *lease)
 {
     return lease->info.ttl_ms + lease->info.ttl_ms / DRIFT + 1;
 }
 
-/* When the lease ends, as far as is known now. */
+/* Returns the time at which the lease expires unless it is renewed. */
 static uint64_t leases_due_ms(const struct node *node, const struct lease *lease, uint64_t now_ms)
 {
     if (lease->term == node->term)
         return lease->due_ms;
     if (lease->renewal == node->term || node->led_term != node->term ||
         lease->info.granted > node->led_index)
-        return now_ms + full_ms(lease); /* it is not inherited */
+        /* The lease was granted or renewed in this term, or the term's timers have not started. No
+         * earlier time counts against the lease. */
+        return now_ms + full_ms(lease);
     return node->led_since_ms + excess(full_ms(lease), lease_clock_silence_ms(node, lease));
 }
 
@@ -138,7 +165,8 @@ void leases_encode_keepalive(struct op *op)
 void leases_decode_keepalive(struct op *op)
 {
     const struct command_result *result = op->write.result;
-    if (op->err == OK && (result == NULL || result->n != 1)) { /* from a faulty leader */
+    /* A successful keepalive has exactly one result. Only a faulty leader sends anything else. */
+    if (op->err == OK && (result == NULL || result->n != 1)) {
         op_clear_result(op);
         op->err = ERR_INTERNAL;
         op->outcome = OUTCOME_UNKNOWN;
@@ -160,7 +188,9 @@ static enum err renew(struct node *node, const struct command *command, struct k
     bool ends = lease != NULL && lease->ending == node->term;
     if (lease == NULL)
         return ERR_NO_LEASE;
-    if (!command->readonly && (ends || lease->info.single)) /* only a PUT renews a key's TTL */
+    /* A lease cannot be renewed once its end was proposed. Nor can a keepalive renew the implicit
+     * lease of a single key with a time to live: only a write to that key does. */
+    if (!command->readonly && (ends || lease->info.single))
         return ERR_NO_LEASE;
     if (!command->readonly) {
         enum err err = statemachine_authorize_lease(node->sm, lease->info.id, command->as,
@@ -177,8 +207,9 @@ static enum err renew(struct node *node, const struct command *command, struct k
     return OK;
 }
 
-/* Extending a lease is always safe, so that happens at once: the confirmation may take a while.
- * Only the answer has to wait for it. */
+/* Extends the lease, and then asks a majority to confirm that this node still leads. The
+ * confirmation may take a while, and the lease must not expire meanwhile. Extending a lease is
+ * always safe, so only the answer to the client waits for the confirmation. */
 static void submit_keepalive(struct node *node, struct op *op)
 {
     struct command command;
@@ -196,7 +227,8 @@ void leases_take_keepalives(struct node *node)
         submit_keepalive(node, op);
 }
 
-/* A keepalive that waits for its COMMAND_RENEW_LEASE. */
+/* The first keepalive of a lease in a term. Its answer waits until the log has recorded the renewal
+ * with a COMMAND_RENEW_LEASE. */
 struct first_keepalive {
     struct node *node;
     struct op *op;
@@ -215,7 +247,9 @@ static void on_renewal_logged(struct op *logged)
     internal_op_done(logged);
 }
 
-/* False: the log already says that the lease is being renewed in this term. */
+/* If this is the lease's first keepalive in this term, proposes an entry that records the renewal
+ * and returns true. The keepalive `op` is retried once that entry is applied. Returns false if no
+ * entry is needed. */
 static bool log_renewal(struct node *node, struct op *op, uint64_t id)
 {
     if (statemachine_lease(node->sm, id)->renewal == node->term)
@@ -237,7 +271,9 @@ bool leases_confirmed(struct node *node, struct op *op)
     if (!op_is_write(op) || op->write.confirming_term == 0)
         return false;
     if (op->write.confirming_term != node->term && node->role == RAFT_LEADER) {
-        /* an end may be in the log after an earlier term's read index */
+        /* The confirmation was requested in an earlier term. Since then, another leader may have
+         * logged the end of the lease, which this node may not have applied yet. So confirm
+         * again. */
         submit_keepalive(node, op);
         return true;
     }
@@ -261,14 +297,16 @@ bool leases_confirmed(struct node *node, struct op *op)
 enum {
     WORK_CHECK = 8,
     WORK_EXPIRY = 128,
+    /* If applying one entry takes this long, no lease expires for as long again afterwards, but for
+     * at most GRACE_MAX_MS. */
     LONG_ENTRY_MS = 100,
     GRACE_MAX_MS = 1000,
 };
 
 struct expiry {
-    raft_index entry;   /* the one that is being applied in parts, */
-    uint64_t since_ms;  /* since then */
-    uint64_t resume_ms; /* no lease expires before this */
+    raft_index entry;   /* The log entry that is being applied over several iterations, or 0. */
+    uint64_t since_ms;  /* When this node began to apply `entry`. */
+    uint64_t resume_ms; /* No lease expires before this time. */
 };
 
 void leases_start(struct node *node)
@@ -277,8 +315,10 @@ void leases_start(struct node *node)
     node->expiry = memory_new(sizeof *node->expiry);
 }
 
-/* No keepalives are answered while a long entry is applied, and clients wait for each answer.  That
- * delay must not expire their leases. */
+/* Returns true while no lease may expire, because this node is applying a slow entry or has just
+ * finished one. No keepalives are answered during such an entry, and a client sends its next
+ * keepalive only after the answer. That delay is not the client's fault, and must not cost it the
+ * lease. */
 static bool is_suspended(struct node *node, uint64_t now_ms)
 {
     struct expiry *expiry = node->expiry;

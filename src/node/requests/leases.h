@@ -1,4 +1,7 @@
-/* leases.h - keepalives and expiry. */
+/* leases.h - the leader answers keepalives, and ends the leases that have expired.
+ *
+ * A keepalive travels to the leader like a write. The leader takes it out of the queue of writes,
+ * and answers it like a linearizable read, normally without a log entry. */
 #ifndef NODE_REQUESTS_LEASES_H
 #define NODE_REQUESTS_LEASES_H
 
@@ -7,14 +10,18 @@
 #include <holdfast/op.h>
 
 void leases_start(struct node *node);
-/* Turn an OP_KEEPALIVE into its command, and that command's result into its own. */
+/* Builds the command that carries an OP_KEEPALIVE to the leader, and stores it in op->write. */
 void leases_encode_keepalive(struct op *op);
+/* Fills in op->keepalive from the result of that command, when the OP_KEEPALIVE has ended. */
 void leases_decode_keepalive(struct op *op);
-void leases_take_keepalives(struct node *node); /* on the leader, from the queue of writes */
-/* A majority has confirmed that this node led when the op arrived.  False: it is no keepalive. */
+/* On the leader, takes all keepalives out of the queue of writes, and begins to serve them. */
+void leases_take_keepalives(struct node *node);
+/* Continues a keepalive after a majority has confirmed that this node was leader when the request
+ * arrived. Returns false, and does nothing, if `op` is another kind of request. */
 bool leases_confirmed(struct node *node, struct op *op);
 
-void leases_run(struct node *node); /* proposes the end of expired leases */
+/* On the leader, proposes the end of each lease that has expired. */
+void leases_run(struct node *node);
 uint64_t leases_deadline(const struct node *node);
 
 #endif

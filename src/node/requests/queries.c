@@ -1,12 +1,16 @@
-/* queries.c - reads the state for a client and copies the result into its op.
+/* queries.c - reads the state for a client, and copies the result into the client's request.
  *
- * A small value is read at once, unless the disk has already held up this iteration, or the store
- * fetches its pages first.  Everything else is read in slices of bounded work, between which
- * entries are applied.  That needs no care, because the op keeps its view.
+ * A small value is read at once. Everything else is a *large read*: it waits in a queue (reads.c),
+ * and proceeds in parts, each with a budget of processor time. Entries are applied between the
+ * parts. That does not affect the result, because a read of keys stays at one fixed revision.
  *
- * A *lookup in the past* finds the revision of a time, or an old version of a key.  It reads other
- * changes on its way, so a small request may cost much.  Each iteration does a limited amount of
- * these lookups at once, and the rest queue like large reads. */
+ * A small read is also put off in three cases:
+ *
+ *   - The current iteration of the event loop has already waited too long for the disk.
+ *   - The read needs disk pages that are not cached.  The store fetches them in the background.
+ *   - The read looks up the past: the revision of a time, or an old version of a key.  Such a
+ *     lookup reads other changes on its way, and may be slow.  So each iteration does only a
+ *     limited amount of these lookups at once, and queues the rest like large reads. */
 #include "queries.h"
 
 #include "access.h"
@@ -24,10 +28,13 @@ enum {
     LARGE_VALUE = 64 * 1024,
     WORK_NEXT_LEASE = 2,
     PAST_LOOKUPS_WORK_MAX = WORK_PER_ITERATION / 4,
-    PAGE_WAITS_MAX = 8, /* a page may be evicted again before it is used */
+    /* A page that was fetched in the background may be evicted again before the read uses it. After
+     * this many attempts, the read blocks on the disk instead. */
+    PAGE_WAITS_MAX = 8,
 };
 
-/* The caller's token; 0 if it may see everything. */
+/* Returns the id of the client's token, or 0 if the client is not restricted by a token's
+ * permissions. */
 static uint64_t token_of(const struct op *op)
 {
     enum credential_kind kind = op->credential.kind;
@@ -42,13 +49,17 @@ static void set_seen(struct read_point *read, struct moment moment)
     read->seen_time_ms = moment.time_ms;
 }
 
-/* `work` is NULL until the op has queued as a large read. */
+/* Whether a lookup of a past revision may run now. A queued read has a budget of processor time in
+ * `work`, and always may. A new read has none (`work` is NULL), and shares a limit for each
+ * iteration with the other new reads. */
 static bool may_look_up_past(const struct node *node, const uint64_t *work)
 {
     return work != NULL || node->past_lookups_work < PAST_LOOKUPS_WORK_MAX;
 }
 
-/* Charges the rows that were read since statemachine_rows_work returned `work_before`. */
+/* Accounts for the processor time of a lookup of a past revision. `work_before` is what
+ * statemachine_rows_work returned before the lookup. The cost comes out of the read's budget
+ * `*work`, or out of the iteration's shared limit if `work` is NULL. */
 static void charge_past_lookup(struct node *node, uint64_t *work, uint64_t work_before)
 {
     uint64_t spent = statemachine_rows_work(node->sm) - work_before;
@@ -60,7 +71,8 @@ static void charge_past_lookup(struct node *node, uint64_t *work, uint64_t work_
     node->work_done += spent;
 }
 
-/* False: the op has to queue first. */
+/* Converts read->at to a revision, and stores that in read->seen_revision. Returns false if the
+ * lookup may not run now, in which case the request must be queued as a large read. */
 static bool resolve(struct node *node, struct read_point *read, uint64_t *work, enum err *err)
 {
     struct moment moment;
@@ -73,7 +85,9 @@ static bool resolve(struct node *node, struct read_point *read, uint64_t *work, 
     return true;
 }
 
-/* False: the op has to queue first. */
+/* Fixes the revision at which the request reads (read->view), unless an earlier call has done so.
+ * Returns false if the request must be queued as a large read first. Otherwise returns true, and
+ * may set `*err`. */
 static bool choose_view(struct node *node, struct read_point *read, uint64_t *work, enum err *err)
 {
     if (read->view.revision != 0)
@@ -105,7 +119,9 @@ static bool get(struct node *node, struct op *op, uint64_t *work, enum err *err)
     if (reads_past)
         charge_past_lookup(node, work, work_before);
     if (*err == ERR_OVERLOADED) {
-        op->read.view.revision = 0; /* it starts again, so it need not hold back a sweep */
+        /* A disk page is not cached, and the store is fetching it. The read will start afresh at a
+         * newly chosen revision, so the current revision need not be kept for it. */
+        op->read.view.revision = 0;
         op->read.awaited_pages = node->state->pages_requested;
         op->read.page_waits++;
         return false;
@@ -133,7 +149,9 @@ static bool list(struct node *node, struct op *op, uint64_t *work, enum err *err
 {
     struct list_query query = op->list.query;
     struct auth_identity identity = { 0 };
-    if (query.delimiter.size > 0 && token_of(op) != 0) { /* it may have only a part of the range */
+    /* A list with a delimiter is allowed even if the client may read only a part of the range
+     * (access.c). So the list must skip the keys that the client may not read. */
+    if (query.delimiter.size > 0 && token_of(op) != 0) {
         statemachine_identify(node->sm, &op->credential, &identity);
         query.reader = &identity.rights;
     }
@@ -156,7 +174,8 @@ static bool read_keys(struct node *node, struct op *op, uint64_t *work, enum err
     return done;
 }
 
-/* Does not delay sweeps: changes that are compacted meanwhile drop out of the history. */
+/* Unlike a list, a read of the history does not make the node keep old revisions. Changes that are
+ * compacted during the read are simply missing from the result. */
 static bool read_history(struct node *node, struct op *op, uint64_t *work, enum err *err)
 {
     struct history_op *history = &op->history;
@@ -193,7 +212,8 @@ static bool run_program(struct node *node, struct op *op, uint64_t *work, enum e
 
 /* ---- roles, tokens and leases */
 
-/* Other identities may have bound keys to the lease, so the page is authorized once it is read. */
+/* Reads a lease and a page of its keys. Other clients may have bound keys to the lease that this
+ * client must not see. So the permissions are checked after the page has been read. */
 static bool get_lease(struct node *node, struct op *op, uint64_t *work, enum err *err)
 {
     struct lease_get_op *get = &op->lease;
@@ -217,7 +237,9 @@ static bool reads_all_keys(struct node *node, const struct op *op)
            auth_allows_prefix(&identity.rights, ACCESS_READ, slice_of("", 0));
 }
 
-/* Any identity can use a lease without keys, so such a lease's id is not shown to everyone. */
+/* Returns OK if the client with this token may see the lease in a list, or else ERR_FORBIDDEN. Any
+ * client that knows the id of a lease without keys can use or end that lease. So only its creator
+ * sees such a lease. */
 static enum err authorize_listing(struct node *node, const struct lease *lease, uint64_t token,
                                   uint64_t *work)
 {
@@ -228,7 +250,9 @@ static enum err authorize_listing(struct node *node, const struct lease *lease, 
     return statemachine_authorize_lease(node->sm, lease->info.id, token, ACCESS_READ, work);
 }
 
-/* A page is one step, so that its length does not depend on the load. */
+/* Reads a page of leases in a single call, with a fixed budget of processor time, so that the
+ * page's length does not depend on the node's load. The time spent is then subtracted from the
+ * caller's budget `*share`. */
 static bool list_leases(struct node *node, struct op *op, uint64_t *share, enum err *err)
 {
     struct lease_list_op *page = &op->leases;
@@ -252,7 +276,7 @@ static bool list_leases(struct node *node, struct op *op, uint64_t *share, enum 
     return true;
 }
 
-/* ---- any read */
+/* ---- dispatching by the type of the request */
 
 bool query_state(struct node *node, struct op *op, uint64_t *work, enum err *err)
 {

@@ -1,4 +1,5 @@
-/* queries.h - reads the state. */
+/* queries.h - performs a client's read on the state machine, after reads.c has waited until the
+ * state is recent enough. */
 #ifndef NODE_REQUESTS_QUERIES_H
 #define NODE_REQUESTS_QUERIES_H
 
@@ -7,9 +8,14 @@
 #include <holdfast/err.h>
 #include <holdfast/op.h>
 
-/* Performs an authorized op's read.  `work` NULL: only if it is small.  False: not done yet; call
- * again later, with a slice of work. */
+/* Performs the read `op`, whose permissions the caller has checked. Returns true if the read has
+ * ended, with its error code in `*err`.
+ *
+ * Pass NULL for `work` at first: the read is then done only if it is small. If the function returns
+ * false, call it again later with a budget of processor time in `*work`, which it reduces by the
+ * time spent. */
 bool query_state(struct node *node, struct op *op, uint64_t *work, enum err *err);
-size_t query_bytes(const struct op *op); /* of the result of one that is not done yet */
+/* Returns the bytes of results that an unfinished read has collected so far. */
+size_t query_bytes(const struct op *op);
 
 #endif

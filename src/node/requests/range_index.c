@@ -1,10 +1,10 @@
-/* range_index.c - an interval treap: split and join keep it balanced by random weights, and each
- * node caches the greatest upper bound of its subtree. */
+/* range_index.c - an interval tree, implemented as a treap. Random weights keep the tree balanced,
+ * and each node caches the greatest upper bound in its subtree. */
 #include "range_index.h"
 
 #include <holdfast/panic.h>
 
-/* Of upper bounds, where size 0 is the greatest. */
+/* Compares two upper bounds. An empty bound means "unbounded", and is greater than any other. */
 static int compare_upper(struct slice a, struct slice b)
 {
     if (a.size == 0 || b.size == 0)
@@ -36,9 +36,10 @@ struct range_node *ranges_find(const struct ranges *ranges, struct slice lower, 
     return node;
 }
 
-/* ---- changes.  The recursion depth is the tree's height, about 2 log n. */
+/* ---- inserting and removing. The recursion is as deep as the tree is high, about 2 log n. */
 
-/* Splits the tree into the nodes below `at` and those above. */
+/* Splits the tree `root` into two trees: `*below` gets the ranges that sort before the range `at`,
+ * and `*above` gets those that sort after it. */
 static void split(struct range_node *root, const struct range_node *at, struct range_node **below,
                   struct range_node **above)
 {
@@ -98,7 +99,8 @@ static struct range_node *remove_node(struct range_node *root, struct range_node
 
 void ranges_insert(struct ranges *ranges, struct range_node *node)
 {
-    /* xorshift: weights need no secrecy, only a spread that no order of insertion undoes */
+    /* A simple xorshift generator provides the treap's weights. They need not be unpredictable,
+     * only unrelated to the order in which ranges are inserted. */
     ranges->seed = ranges->seed != 0 ? ranges->seed : 0x9e3779b97f4a7c15;
     ranges->seed ^= ranges->seed << 13;
     ranges->seed ^= ranges->seed >> 7;
@@ -116,8 +118,9 @@ void ranges_remove(struct ranges *ranges, struct range_node *node)
 struct range_node *ranges_find_containing(const struct ranges *ranges, struct slice key)
 {
     struct range_node *node = ranges->root;
-    /* If some range on the left ends after the key, but none there holds it, then that range begins
-     * after the key, and so do this node's and all on the right: one way down is enough. */
+    /* The search never has to backtrack. It goes left if some range on the left ends after the key.
+     * If that range does not contain the key, it must begin after the key. Then this node's range
+     * and all ranges on the right begin after the key too. */
     while (node != NULL) {
         if (node->left != NULL &&
             (node->left->top.size == 0 || slice_compare(key, node->left->top) < 0)) {

@@ -1,26 +1,28 @@
-/* range_index.h - an index of ranges of keys, which finds those that hold a given key.
+/* range_index.h - an index of ranges of keys, which finds the ranges that contain a given key. The
+ * node uses it to find the watches that a change concerns.
  *
- * A treap ordered by the lower bound, in which each node knows the greatest upper bound below it.
- * With n ranges a search takes O(log n) steps, and one for each range found.
+ * The index is a treap (a randomized search tree), ordered by the lower bound. Each node stores the
+ * greatest upper bound in its subtree, as `top`. With n ranges, a search takes O(log n) steps.
  *
- * The ranges [a,z), [f,h) and [m,p):
+ * Example, with the ranges [a,z), [f,h) and [m,p):
  *
- *                [f,h) top z
- *        [a,z) top z     [m,p) top p
+ *                  [f,h) top z
+ *          [a,z) top z     [m,p) top p
  *
- * A search for "q" goes left, because that subtree's top is above "q", and finds [a,z). */
+ * A search for "q" goes left, because that subtree's `top` is above "q", and finds [a,z). */
 #ifndef NODE_REQUESTS_RANGE_INDEX_H
 #define NODE_REQUESTS_RANGE_INDEX_H
 
 #include <holdfast/blob.h>
 
 struct range_node {
-    struct slice lower, upper; /* from `lower` up to `upper`, excluded; size 0: no bound.
-                                * Borrowed */
-    /* the index's own: */
+    /* The range has the keys with lower <= key < upper. An empty slice means no bound. The caller
+     * sets both fields, and keeps their bytes valid while the node is in the index. */
+    struct slice lower, upper;
+    /* The remaining fields are private to range_index.c. */
     struct range_node *left, *right;
     uint64_t weight;
-    struct slice top; /* the greatest upper bound in this subtree */
+    struct slice top; /* The greatest upper bound in this node's subtree. */
 };
 
 struct ranges {
@@ -28,11 +30,13 @@ struct ranges {
     uint64_t seed;
 };
 
-/* The node with just these bounds, or NULL. */
+/* Returns the node that has exactly these bounds, or NULL if there is none. */
 struct range_node *ranges_find(const struct ranges *ranges, struct slice lower, struct slice upper);
-void ranges_insert(struct ranges *ranges, struct range_node *node /* no other has these bounds */);
+/* Adds the node to the index. No node with the same bounds may be in the index. */
+void ranges_insert(struct ranges *ranges, struct range_node *node);
 void ranges_remove(struct ranges *ranges, struct range_node *node);
-/* A range that holds the key, or NULL.  To get all, remove each. */
+/* Returns one of the ranges that contain `key`, or NULL if none does. To get all of them, remove
+ * each result and call again. */
 struct range_node *ranges_find_containing(const struct ranges *ranges, struct slice key);
 
 #endif

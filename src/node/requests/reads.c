@@ -1,6 +1,14 @@
-/* reads.c - serves client reads.  A linearizable read needs an index that was committed when it
- * arrived (ReadIndex, thesis 6.4), and is served once that index is applied.  The reads of one loop
- * iteration share one request to the Raft core, or to the leader. */
+/* reads.c - makes each client read wait until this node's state is recent enough, and then has
+ * queries.c perform it.
+ *
+ * A linearizable read needs a *read index*: a log index that covers everything committed before the
+ * read arrived (ReadIndex, thesis 6.4). The read is served once that index is applied. All reads of
+ * one iteration of the event loop share one request for a read index, called a *round*. The leader
+ * asks its Raft core, and a follower asks the leader.
+ *
+ * A read passes through these lists of `struct reads`, and skips those that it does not need:
+ *
+ *     asking -> a round -> applying -> behind -> cold or large -> done */
 #include "reads.h"
 
 #include "../health/serving.h"
@@ -24,36 +32,58 @@
 #include <holdfast/statemachine.h>
 
 enum {
-    ROUNDS_MAX = 2,               /* in flight; reads that come meanwhile share the next */
-    RETRY_MS = 20,                /* after a leader that cannot be reached, or does not lead */
-    RESULT_BYTES_MAX = 64 * 1024, /* of an unfinished read that goes to the back of the queue */
-    LARGE_RESULTS_MAX = 4,        /* unfinished reads with more than that, which take turns */
-    WORK_PER_READ = 2048,         /* to complete a large read, besides reading the state */
-    EVICTIONS_PER_TICK = 16,      /* in each tick, while more than WAITS_MAX wait */
+    /* At most this many requests for a read index are in flight. Reads that arrive meanwhile share
+     * the next request. */
+    ROUNDS_MAX = 2,
+    /* A follower waits this long before it asks again for a read index, if the leader was
+     * unreachable or has refused. */
+    RETRY_MS = 20,
+    /* An unfinished read that has collected more bytes than this is served ahead of its client's
+     * other reads, so that its memory is freed soon. */
+    RESULT_BYTES_MAX = 64 * 1024,
+    /* At most this many unfinished reads above RESULT_BYTES_MAX take turns. A further one runs
+     * before all other reads until it ends. */
+    LARGE_RESULTS_MAX = 4,
+    /* The fixed cost in processor time of each turn of a large read, in the units of node->work. It
+     * comes on top of reading the state. */
+    WORK_PER_READ = 2048,
+    /* If more than WAITS_MAX reads wait for a future revision, each periodic check fails at most
+     * this many of them. */
+    EVICTIONS_PER_TICK = 16,
 };
 
-/* One read index request to the core (or to the leader) that many reads share. */
+/* A round is one request for a read index, to the Raft core or to the leader. All reads in `ops`
+ * share its answer. */
 struct round {
     uint64_t tag;
     uint64_t begun_ms;
-    raft_id asked; /* the leader that was asked; 0: the local core */
+    raft_id asked; /* The leader that was asked, or 0 if this node has asked its own Raft core. */
     bool active;
     struct op_list ops;
 };
 
 struct reads {
-    struct op_list asking; /* wait for a round */
+    struct op_list asking; /* These reads wait for the next request for a read index. */
     struct round rounds[ROUNDS_MAX];
-    struct op_list applying; /* have their index, wait until it is applied */
-    struct op_list behind;   /* wait for a revision, or for a sweep */
-    struct op_list cold;     /* wait for pages; ordered by awaited_pages */
+    struct op_list applying; /* These reads have their read index, and wait until it is applied. */
+    /* These reads wait for a future revision (`min_revision`), or for compacted versions to be
+     * deleted (`min_swept`). */
+    struct op_list behind;
+    /* These reads wait for disk pages that are being fetched in the background. The list is sorted
+     * by op->read.awaited_pages. */
+    struct op_list cold;
     uint32_t n_behind;
-    uint32_t n_rechecks;      /* ops in READ_AUTH_RECHECK, in any list */
-    struct fair_queue large;  /* large reads waiting for their turn */
-    uint32_t n_large_results; /* those of them above RESULT_BYTES_MAX */
-    uint64_t ask_ms;          /* the leader is not asked before this */
+    uint32_t n_rechecks; /* How many requests, in all lists, have the stage READ_AUTH_RECHECK. */
+    /* These reads are too large to serve at once. They take turns, and each turn has a budget of
+     * processor time. */
+    struct fair_queue large;
+    /* How many reads in `large` have collected more than RESULT_BYTES_MAX. */
+    uint32_t n_large_results;
+    uint64_t ask_ms; /* A follower does not ask the leader for a read index before this time. */
 
-    /* node->fresh_ms becomes `fresh_next_ms` once `fresh_next_commit` is applied; 0: none. */
+    /* A pending update of node->fresh_ms, the time up to which the applied state is known to be
+     * complete. That field becomes `fresh_next_ms` once the entry `fresh_next_commit` is applied.
+     * `fresh_next_ms` is 0 if no update is pending. */
     uint64_t fresh_next_ms;
     raft_index fresh_next_commit;
 };
@@ -88,10 +118,10 @@ static void done(struct node *node, struct op *op, enum err err, uint64_t stalen
     node_damaged(node, err);
 }
 
-/* ---- freshness */
+/* ---- tracking how stale the applied state may be */
 
-/* The applied state holds all that was committed anywhere before `fresh_ms`, once `commit` is
- * applied. */
+/* Records that the log up to the index `commit` contains every write that was committed before the
+ * time `fresh_ms`. node->fresh_ms advances to that time as soon as `commit` is applied. */
 static void note_fresh(struct node *node, uint64_t fresh_ms, raft_index commit)
 {
     if (fresh_ms <= node->fresh_ms)
@@ -116,7 +146,9 @@ static uint64_t staleness_of(struct node *node)
 {
     reads_update_freshness(node);
     if (node->fresh_ms == 0)
-        return UINT64_MAX; /* has never heard of a leader */
+        /* This process has never had a leader's confirmation, so the state may be arbitrarily
+         * old. */
+        return UINT64_MAX;
     return excess(node_now(node), node->fresh_ms);
 }
 
@@ -134,8 +166,11 @@ static void stop_revision_wait(struct node *node, struct op *op)
     node->reads->n_behind--;
 }
 
-/* Of the entries that a read has to see, the last may still be deleting many keys.  Only reads of
- * leases, the history, the digest and backups have to wait for that. */
+/* Returns the last log index whose effects the read `op` can see.
+ *
+ * An entry that deletes many keys takes several iterations to apply. Reads of keys can already see
+ * its effect, because they skip the keys that are still to be deleted. Reads of leases or of the
+ * history, and requests that prepare a backup or a digest, need the entry fully applied. */
 static raft_index visible_index(const struct node *node, const struct op *op)
 {
     bool needs_all = op->type == OP_LEASE_GET || op->type == OP_LEASE_LIST ||
@@ -143,7 +178,9 @@ static raft_index visible_index(const struct node *node, const struct op *op)
     return needs_all ? statemachine_applied(node->sm) : statemachine_readable(node->sm);
 }
 
-/* A lease has no view.  The history lacks a revision that is visible, but still deleting keys. */
+/* Whether the read must wait for the end of an entry that is being applied in parts. Leases are not
+ * versioned, so a read of a lease would see half of that entry. The history would lack the entry's
+ * revision, although reads of keys may already show it. */
 static bool waits_for_unfinished_entry(const struct node *node, const struct op *op)
 {
     if (op->type == OP_HISTORY)
@@ -156,8 +193,12 @@ static bool has_large_result(const struct op *op)
     return query_bytes(op) > RESULT_BYTES_MAX;
 }
 
-/* Clients take turns, and so do the reads of each.  But those that hold much memory finish first,
- * at most two at a time for a client.  One too many in the node keeps its turn until it ends. */
+/* Queues a read that needs more processor time. Clients take turns, and so do the reads of each
+ * client.
+ *
+ * Reads that have collected a large result are treated differently, to limit their memory. Such a
+ * read goes second in its client's queue, so at most two of them alternate for each client. If the
+ * node has more than LARGE_RESULTS_MAX of them, this read runs before all others until it ends. */
 static void queue_large(struct node *node, struct op *op)
 {
     struct reads *r = node->reads;
@@ -307,7 +348,7 @@ void reads_submit_index_only(struct node *node, struct op *op)
         gather(node, op);
 }
 
-/* ---- rounds */
+/* ---- rounds: each is one request for a read index, which many reads share */
 
 static struct round *free_round(struct node *node)
 {
@@ -320,19 +361,22 @@ static struct round *free_round(struct node *node)
 static void requeue_round(struct node *node, struct round *round)
 {
     round->active = false;
-    TAILQ_CONCAT(&round->ops, &node->reads->asking, link); /* oldest first */
+    /* The round's reads are older than those in `asking`, so these two steps put them at the
+     * front. */
+    TAILQ_CONCAT(&round->ops, &node->reads->asking, link);
     TAILQ_CONCAT(&node->reads->asking, &round->ops, link);
 }
 
-/* The node that was asked cannot be reached, or does not lead.  Delay the retry, or a refused
- * connection would cause a busy loop. */
+/* Call when the node that was asked for a read index is unreachable, or does not lead. The retry is
+ * delayed, because a refused connection would otherwise cause a busy loop. */
 static void retry_later(struct node *node, struct round *round)
 {
     requeue_round(node, round);
     node->reads->ask_ms = node_now(node) + RETRY_MS;
 }
 
-/* A node that has just started needs one index for itself (node_is_catching_up). */
+/* Whether a read index should be requested. A node that has just started needs one even without any
+ * client reads, to learn up to which index it must catch up. */
 static bool wants_round(const struct node *node)
 {
     const struct reads *r = node->reads;
@@ -363,7 +407,7 @@ void reads_run(struct node *node)
     }
     struct raft_event event = { .type = RAFT_READ, .read.tag = round->tag };
     if (core_step(node, &event, NULL) != RAFT_OK)
-        requeue_round(node, round); /* for the next iteration */
+        requeue_round(node, round); /* The next iteration tries again. */
 }
 
 static void set_read_index(struct node *node, struct op *op, raft_index index)
@@ -382,7 +426,10 @@ void reads_on_index(struct node *node, uint64_t tag, bool ok, raft_index index)
         if (node->reads->rounds[i].active && node->reads->rounds[i].tag == tag)
             round = &node->reads->rounds[i];
     if (round == NULL)
-        return; /* abandoned; its reads were retried under another tag (B40) */
+        /* This is a late answer to a request that was abandoned. Its reads were retried under a new
+         * tag, and must not use this outdated index (known bug B40 in
+         * docs/internals/TESTING.md). */
+        return;
     if (!ok) {
         retry_later(node, round);
         return;
@@ -402,7 +449,7 @@ void reads_on_index(struct node *node, uint64_t tag, bool ok, raft_index index)
 
 void reads_on_reply(struct node *node, raft_id from, const struct frame *frame)
 {
-    (void)from; /* no two rounds have the same tag */
+    (void)from; /* The sender need not be checked, because each tag is sent to only one node. */
     reads_on_index(node, frame->request, frame->read_index_reply.ok, frame->read_index_reply.index);
 }
 
@@ -434,7 +481,6 @@ void reads_applied(struct node *node)
     serve_caught_up(node);
 }
 
-/* Requests to the old leader are sent to the new one. */
 void reads_new_leader(struct node *node)
 {
     node->reads->ask_ms = 0;
@@ -476,8 +522,9 @@ static void expire_large(struct node *node, uint64_t now_ms, enum err err)
     expire(node, &over, now_ms, err);
 }
 
-/* Evicts the longest waiters, since the newer ones will usually get their revision soon.  Only a
- * few at a time, because a refused client may retry immediately. */
+/* If too many reads wait for a future revision, fails those that have waited longest. The newer
+ * ones will usually get their revision soon. Only a few reads fail at a time, because a refused
+ * client may retry immediately. */
 static void evict_oldest_waiters(struct node *node)
 {
     for (int n = 0; n < EVICTIONS_PER_TICK && node->reads->n_behind > WAITS_MAX; n++) {
@@ -487,7 +534,8 @@ static void evict_oldest_waiters(struct node *node)
     }
 }
 
-/* The leader was lost while these reads waited for it. */
+/* Call when the leader is lost. Reads in `list` that asked for CONSISTENCY_AVAILABLE stop waiting
+ * for a leader, and are served from this node's state as stale reads. */
 static void serve_available(struct node *node, struct op_list *list)
 {
     struct op *op, *next;
@@ -513,7 +561,7 @@ void reads_expire(struct node *node, uint64_t now_ms)
     for (int i = 0; i < ROUNDS_MAX; i++) {
         struct round *round = &r->rounds[i];
         expire(node, &round->ops, now_ms, asking);
-        /* Retry a request that the leader has not answered. */
+        /* If the leader has not answered the request for a read index in time, ask again. */
         if (round->active && round->asked != 0 && now_ms != UINT64_MAX &&
             now_ms >= round->begun_ms + raft_network_timeout(node->raft)) {
             requeue_round(node, round);
@@ -535,7 +583,7 @@ void reads_refuse_all(struct node *node, enum err err)
     struct reads *r = node->reads;
     expire(node, &r->asking, UINT64_MAX, err);
     for (int i = 0; i < ROUNDS_MAX; i++)
-        expire(node, &r->rounds[i].ops, UINT64_MAX, err); /* leaves the round empty */
+        expire(node, &r->rounds[i].ops, UINT64_MAX, err);
     expire(node, &r->applying, UINT64_MAX, err);
     expire(node, &r->behind, UINT64_MAX, err);
     expire(node, &r->cold, UINT64_MAX, err);

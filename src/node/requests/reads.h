@@ -1,5 +1,6 @@
-/* reads.h - client reads: waits until the state is current enough for them, and has queries.c
- * perform them. */
+/* reads.h - serves client reads. Each read waits until this node's state is as recent as the read
+ * demands, and queries.c then performs it. Other requests that need a recent state wait here
+ * too. */
 #ifndef NODE_REQUESTS_READS_H
 #define NODE_REQUESTS_READS_H
 
@@ -12,27 +13,41 @@
 
 void reads_start(struct node *node);
 void reads_submit(struct node *node, struct op *op);
-/* Done once op->read.index is known. */
+/* On the leader, obtains a read index for a follower. The request completes as soon as the index is
+ * in op->read.index, without waiting for it to be applied. */
 void reads_submit_index_only(struct node *node, struct op *op);
-/* Waits like a linearizable read, then passes the op to node->on_admission. */
+/* Makes a request of any type wait until this node has applied everything that is committed now, as
+ * a linearizable read does. Then passes the request to node->on_admission. */
 void reads_submit_admission(struct node *node, struct op *op);
-/* The same for a locally denied op, with a short deadline and at most AUTH_RECHECKS_MAX. */
+/* Works like reads_submit_admission, for a request that this node's possibly outdated state has
+ * denied. Any client can cause such requests. So their wait is short, and beyond AUTH_RECHECKS_MAX
+ * of them, they fail with ERR_OVERLOADED. */
 void reads_submit_auth_recheck(struct node *node, struct op *op);
+/* Sends one request for a read index on behalf of all reads that wait for one. */
 void reads_run(struct node *node);
+/* Continues the reads that are too large to serve at once, within the budget node->work. */
 void reads_run_large(struct node *node);
-void reads_on_pages(struct node *node);                /* the state store may have fetched some */
-void reads_expire(struct node *node, uint64_t now_ms); /* UINT64_MAX: ends all */
+/* Retries the reads that waited for disk pages, if the state store has fetched those pages. */
+void reads_on_pages(struct node *node);
+/* Fails the reads that were cancelled, or whose deadline has passed at `now_ms`. UINT64_MAX fails
+ * all reads. */
+void reads_expire(struct node *node, uint64_t now_ms);
 void reads_refuse_all(struct node *node, enum err err);
 
-/* The index for a round has come (or ok is false: ask again). */
+/* Takes the answer to the request for a read index that had the number `tag`. If `ok` is false, the
+ * request has failed, and is repeated. */
 void reads_on_index(struct node *node, uint64_t tag, bool ok, raft_index index);
-/* The same, from the leader's reply. */
+/* On a follower, takes the leader's answer to a request for a read index. */
 void reads_on_reply(struct node *node, raft_id from, const struct frame *frame);
-void reads_applied(struct node *node); /* the applied or the readable index has grown */
+/* Call after applying entries. Serves the reads that were waiting for those entries. */
+void reads_applied(struct node *node);
+/* Call when the leader has changed. Requests for a read index that went to the old leader are sent
+ * again to the new one. */
 void reads_new_leader(struct node *node);
 void reads_peer_lost(struct node *node, raft_id peer);
 
-/* Advances node->fresh_ms as far as the Raft core's latest confirmation allows. */
+/* Advances node->fresh_ms, the time up to which the applied state is known to be complete,
+ * according to the Raft core's latest heartbeats. */
 void reads_update_freshness(struct node *node);
 
 #endif

@@ -1,9 +1,13 @@
 /* watches.c - delivers changes to watches.
  *
- * Watches on the same range share a *topic*.  One cursor reads the keys of all new changes.  When
- * it finds one in a topic's range, the topic leaves the index as a whole and records that revision,
- * so a change costs as much for one watch as for ten thousand.  Its watches then read from there,
- * one after the other; each is submitted again for what follows. */
+ * All waiting watches on the same range of keys share a *topic*, and the topics are in an index of
+ * ranges. The node reads the key of each new change once, and looks it up in that index. A topic
+ * that contains the key leaves the index as a whole, and records the change's revision. So finding
+ * the affected watches costs as much for one watch as for ten thousand.
+ *
+ * The topic's watches then read their changes from that revision on, one watch after the other.
+ * Each request completes with its changes, and the client's handler submits a new request for the
+ * rest. */
 
 #include "watches.h"
 
@@ -25,35 +29,60 @@
 #include <stdlib.h>
 
 enum {
-    SCAN_MS = 200,         /* deadline resolution; a scan visits all watches */
-    SCANNED_PER_MS = 1000, /* a scan that is asked for waits 1 ms for this many watches */
-    CUT_OFF_RETRIES = 3,   /* without a leader: longer than an election takes */
+    /* The interval at which all watches are checked for deadlines and cancellation. The check
+     * visits every watch, so it must not run often. */
+    SCAN_MS = 200,
+    /* watches_scan_soon delays its check by 1 ms for every this many watches, which limits the
+     * share of time that checks can take. */
+    SCANNED_PER_MS = 1000,
+    /* A watch with `needs_leader` fails once the node has had no leader for this many times
+     * node_retry_ms. That is longer than an ordinary election takes. */
+    CUT_OFF_RETRIES = 3,
+    /* The processor time, in the units of node->work, that a watch gets for its first search for
+     * changes. A watch that needs more continues in the list `behind`. */
     WORK_FIRST_TURN = WORK_SLICE / 8,
-    WORK_COMPLETE = 256, /* to complete a watch, */
-    SENT_PER_WORK = 8,   /* and bytes that it takes one unit to format and send */
-    FIRST_CHANGE = 2,    /* revision 1 is the empty store */
+    /* The processor time for completing a watch, in the units of node->work. */
+    WORK_COMPLETE = 256,
+    /* Formatting and sending this many bytes of changes costs one unit of node->work. */
+    SENT_PER_WORK = 8,
+    /* The first revision that can have a change. Revision 1 is the empty store. */
+    FIRST_CHANGE = 2,
 };
 
+/* A topic is a group of waiting watches that all have the same range of keys. */
 struct topic {
-    struct range_node range; /* first: the index knows only this */
-    struct op_list watches;  /* by watch.link */
+    /* This field must come first, because pointers that the index of ranges returns are cast to
+     * `struct topic`. */
+    struct range_node range;
+    struct op_list watches; /* The requests are linked through op->watch.link, not op->link. */
     bool has_changes;
-    uint64_t first_change;   /* the revision of the first one since it entered the index */
-    TAILQ_ENTRY(topic) link; /* in `topics`, if has_changes */
-    unsigned char bytes[];   /* of the bounds */
+    /* If `has_changes` is true, the revision of the first change to a key in the range. */
+    uint64_t first_change;
+    /* Links the topic into the list `topics` of struct watches, while `has_changes` is true. */
+    TAILQ_ENTRY(topic) link;
+    unsigned char bytes[]; /* Holds the bytes of range.lower and range.upper. */
 };
 
 struct watches {
-    struct ranges idle;                   /* topics without new changes */
-    TAILQ_HEAD(topic_list, topic) topics; /* with new changes */
-    struct op_list submitted;             /* watches before their first turn, in no topic */
-    struct op_list behind;                /* the same for those that need more turns */
-    struct op_list ops;                   /* of all watches */
+    struct ranges idle; /* The groups of watches (topics) whose range has had no change yet. */
+    /* The topics whose range has changed, and whose watches must be served. */
+    TAILQ_HEAD(topic_list, topic) topics;
+    /* New watches that start at an existing revision, and have not searched for changes yet. They
+     * are in no topic. */
+    struct op_list submitted;
+    /* Watches that have searched a part of the history without finding a change, and must search
+     * further. They are in no topic. */
+    struct op_list behind;
+    struct op_list ops; /* All pending watches, linked through op->link. */
     uint32_t n;
-    struct kv_position dispatched; /* idle topics have seen every change before this */
+    /* Every change before this position has been looked up in `idle`. */
+    struct kv_position dispatched;
     uint64_t scan_ms;
-    uint64_t cut_off_ms;   /* when watches end, unless there is a leader by then */
-    uint64_t auth_version; /* at the last permission check of all watches */
+    /* If the node has no leader until this time, the watches with `needs_leader` fail. */
+    uint64_t cut_off_ms;
+    /* The value of statemachine_auth_version when the permissions of all watches were last
+     * checked. */
+    uint64_t auth_version;
 };
 
 void watches_start(struct node *node)
@@ -71,7 +100,7 @@ uint32_t watches_count(const struct node *node)
     return node->watches->n;
 }
 
-/* ---- topics */
+/* ---- topics: groups of watches that wait for changes to the same range of keys */
 
 static struct topic *topic_of(struct watches *all, const struct watch_cursor *cursor)
 {
@@ -89,7 +118,7 @@ static struct topic *topic_of(struct watches *all, const struct watch_cursor *cu
     return topic;
 }
 
-/* Parks a watch that has caught up. */
+/* Makes a watch that has seen all changes so far wait for the next change in its range. */
 static void park(struct node *node, struct op *op)
 {
     struct watches *all = node->watches;
@@ -128,7 +157,7 @@ static void wake_topic(struct node *node, struct topic *topic, uint64_t first_ch
     node_wake(node);
 }
 
-/* ---- the end of an operation */
+/* ---- completing a watch request */
 
 static void done(struct node *node, struct op *op, enum err err)
 {
@@ -143,7 +172,7 @@ static void done(struct node *node, struct op *op, enum err err)
     node_damaged(node, err);
 }
 
-/* ---- finding the topics that have news */
+/* ---- looking up each new change in the index of watched ranges */
 
 static void dispatch(struct node *node, uint64_t *work)
 {
@@ -159,7 +188,9 @@ static void dispatch(struct node *node, uint64_t *work)
         while ((range = ranges_find_containing(&all->idle, change.item.key)) != NULL)
             wake_topic(node, (struct topic *)(void *)range, change.item.revision);
     kv_page_clear(&page);
-    while (err != OK && all->idle.root != NULL) /* each of the watches will meet the error */
+    /* If the changes could not be read, wake all waiting watches. Each will read the changes
+     * itself, and report the error to its client. */
+    while (err != OK && all->idle.root != NULL)
         wake_topic(node, (struct topic *)(void *)all->idle.root, all->dispatched.revision);
 }
 
@@ -169,15 +200,18 @@ static bool has_undispatched(const struct node *node)
            node->watches->dispatched.revision <= statemachine_applied_revision(node->sm);
 }
 
-/* ---- catching up */
+/* ---- reading the changes for each watch */
 
-/* A watch that must not wait still reaches the revision that reads show. */
+/* Whether a watch with `no_wait` has seen all changes, and so must complete. It must get as far as
+ * the revision that reads of keys show, even if that entry is still being applied. */
 static bool is_at_end(const struct node *node, const struct watch_cursor *cursor)
 {
     return cursor->no_wait && cursor->next.revision > statemachine_revision(node->sm);
 }
 
-/* Changes that a pattern rejects can keep its topic awake, where no scan expires the watch. */
+/* Whether a watch with a key pattern has passed its deadline or was cancelled. The periodic check
+ * skips watches whose range has new changes. If keys that do not match the pattern keep changing,
+ * that check would never end this watch. */
 static bool is_overdue(struct node *node, const struct op *op)
 {
     return op->watch.cursor->match.size > 0 &&
@@ -235,16 +269,21 @@ void watches_run(struct node *node)
     struct watches *all = node->watches;
     struct op *op;
     if (statemachine_readable(node->sm) > statemachine_applied(node->sm))
-        return; /* reads show a revision whose changes are not all there yet */
+        /* Reads of keys already show an entry that is still deleting keys. Wait until that entry
+         * has produced all of its changes. */
+        return;
     uint64_t quarter = node->work / 4, work = quarter;
     statemachine_begin_batch(node->sm);
     while (work > 0 && has_undispatched(node))
         dispatch(node, &work);
     node->work -= quarter - work;
-    /* Most watches need little.  They must not wait for those that search a long history. */
+    /* Most watches need only a short search. Serve those first, so that they do not wait for
+     * watches that search a long history. */
     while (node->work > quarter && (op = next_ready(all)) != NULL)
         take_turn(node, op, WORK_FIRST_TURN);
-    node->work = max_u64(node->work, quarter); /* nor does a large event starve those */
+    /* The watches in `behind` always get a quarter of the budget, even if a large revision has made
+     * the loop above overspend. */
+    node->work = max_u64(node->work, quarter);
     uint64_t unused = node->work - quarter;
     while (node->work > unused && (op = TAILQ_FIRST(&all->behind)) != NULL)
         take_turn(node, op, node->work - unused);
@@ -297,7 +336,9 @@ static bool has_changes(const struct op *op)
     return topic != NULL && topic->has_changes;
 }
 
-/* Completes a watch without changes.  A parked watch advances past all that was dispatched. */
+/* Completes a watch without any changes. If the watch was waiting in the index, no change so far
+ * was in its range. So its cursor moves past those changes, and the next request need not search
+ * them. */
 static void expire(struct node *node, struct op *op, enum err err)
 {
     if (op->watch.topic != NULL && !has_changes(op))
@@ -309,7 +350,8 @@ static void expire(struct node *node, struct op *op, enum err err)
 static void check_watch(struct node *node, struct op *op, uint64_t now_ms, bool reauthorize)
 {
     bool cancelled = atomic_load_explicit(&op->cancelled, memory_order_relaxed);
-    /* auth_version does not cover root tokens. */
+    /* A root token can become invalid without a change of the state's auth_version, because it is
+     * not stored in the state. So watches with a root token are checked every time. */
     enum err err =
         reauthorize || op->credential.kind == CREDENTIAL_ROOT ? access_check(node, op) : OK;
     if (err != OK)
@@ -318,7 +360,9 @@ static void check_watch(struct node *node, struct op *op, uint64_t now_ms, bool 
         expire(node, op, ERR_SHUTTING_DOWN);
     else if (op->watch.cursor->needs_leader && op->watch.topic != NULL && !has_changes(op) &&
              now_ms >= node->watches->cut_off_ms)
-        expire(node, op, ERR_NO_LEADER); /* heartbeats would keep its client here */
+        /* This node seems to be cut off from the cluster. Unless the watch fails, its client keeps
+         * getting heartbeats here, and never tries another node. */
+        expire(node, op, ERR_NO_LEADER);
     else if ((now_ms >= op->deadline_ms || cancelled) && !has_changes(op))
         expire(node, op, OK);
 }
@@ -331,7 +375,8 @@ void watches_scan(struct node *node, uint64_t now_ms)
     struct op *op, *next;
     if (now_ms < all->scan_ms && !reauthorize && !node->modes.stopping)
         return;
-    /* After a gap between scans, it is not known since when there is no leader. */
+    /* Postpone `cut_off_ms` while there is a leader. Also restart the wait if this check has not
+     * run for a long time, because the leader may have been lost only a moment ago. */
     uint64_t patience_ms = CUT_OFF_RETRIES * node_retry_ms(node);
     if (node->leader != 0 || all->cut_off_ms == 0 || now_ms > all->scan_ms + patience_ms)
         all->cut_off_ms = now_ms + patience_ms;

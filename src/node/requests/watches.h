@@ -1,12 +1,12 @@
-/* watches.h - clients that wait for changes of a key or of a range of keys (OP_WATCH).
+/* watches.h - serves clients that wait for changes to a key or to a range of keys (OP_WATCH).
  *
- * A watch that has seen everything waits in an index of ranges, and costs nothing until a key in
- * its range changes.  One that is behind catches up from its position, with bounded work in each
- * loop iteration.
+ * A watch that has seen all changes waits in an index of ranges, and costs nothing until a key in
+ * its range changes. A watch that starts in the past searches the history from its position, with a
+ * limited amount of processor time in each iteration of the event loop.
  *
- * Example: at revision 7, three watches on [a,b) wait in one topic.  Revision 8 sets "ab", which
- * moves the topic from the index to the ready list.  watches_run completes each of the three with
- * that change, and leaves its cursor at revision 9. */
+ * Example: at revision 7, three watches on [a,b) share one entry of the index. Revision 8 sets the
+ * key "ab", which moves that entry from the index to a list of ready entries. watches_run then
+ * completes each of the three watches with that change, and leaves their cursors at revision 9. */
 #ifndef NODE_REQUESTS_WATCHES_H
 #define NODE_REQUESTS_WATCHES_H
 
@@ -18,10 +18,15 @@
 void watches_start(struct node *node);
 void watches_fini(struct node *node);
 void watches_submit(struct node *node, struct op *op);
-void watches_on_snapshot(struct node *node); /* a snapshot has replaced the state */
+/* Call when a snapshot has replaced the state. The snapshot may have other roles and tokens, so the
+ * permissions of all watches are checked again. */
+void watches_on_snapshot(struct node *node);
 void watches_run(struct node *node);
-void watches_scan(struct node *node, uint64_t now_ms); /* UINT64_MAX: ends all */
-void watches_scan_soon(struct node *node);             /* brings the next scan forward */
+/* Ends the watches that have passed their deadline, were cancelled, or have lost their permission.
+ * This check limits its own rate. Passing UINT64_MAX for `now_ms` ends all watches. */
+void watches_scan(struct node *node, uint64_t now_ms);
+/* Makes watches_scan run its next check within milliseconds, so that cancelled watches end soon. */
+void watches_scan_soon(struct node *node);
 void watches_refuse_all(struct node *node, enum err err);
 uint32_t watches_count(const struct node *node);
 uint64_t watches_deadline(const struct node *node);

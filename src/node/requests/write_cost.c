@@ -1,4 +1,8 @@
-/* write_cost.c - computes the pause that follows an expensive write. */
+/* write_cost.c - computes the pause that the leader makes between two expensive writes.
+ *
+ * The basic pause is three times as long as the last expensive write took from proposal to answer.
+ * While ordinary writes keep arriving, the pause is extended to up to 30 times the time that
+ * applying the expensive write took. */
 #include "write_cost.h"
 
 #include <holdfast/arithmetic.h>
@@ -6,8 +10,12 @@
 enum {
     PAUSE_FACTOR = 3,
     BUSY_PAUSE_FACTOR = 30,
-    BUSY_WAIT_US_MAX = 1000 * 1000, /* well below a request's default timeout */
-    PAUSE_US_MAX = 3 * 1000 * 1000, /* the next one must get its turn before that timeout */
+    /* The extension of a pause ends once the next expensive write has waited this long, which is
+     * well below a request's default timeout. */
+    BUSY_WAIT_US_MAX = 1000 * 1000,
+    /* The basic pause is at most this long, so that the next expensive write is proposed before its
+     * request times out. */
+    PAUSE_US_MAX = 3 * 1000 * 1000,
 };
 
 void cost_pause_begin(struct cost_pause *pause, uint64_t proposed_us, uint64_t committed_us,
