@@ -1,8 +1,11 @@
-/* change_requests.c - membership changes and leadership transfers.  A request is forwarded to the
- * leader, starts there, and completes when its result is applied.
+/* change_requests.c - carries out requests to change the members or to transfer leadership.
  *
- * A request describes a target state, so it is idempotent: if the leader fails, it is resent to the
- * next one. */
+ * A follower forwards the request to the leader. The leader checks that enough members are alive,
+ * proposes the new configuration, and completes the request when that configuration is applied.
+ * `enum change_stage` in op.h lists the stages.
+ *
+ * A request describes the desired result, such as "X is not a member", so it is safe to repeat. If
+ * the leader fails, the request is sent again to the next leader. */
 #include "change_requests.h"
 
 #include "../health/leadership.h"
@@ -24,9 +27,10 @@
 
 #include <stdio.h>
 
-enum { CHANGES_MAX = 64 }; /* pending requests; more are refused */
+/* With this many requests pending, a further one fails with ERR_OVERLOADED. */
+enum { CHANGES_MAX = 64 };
 
-/* `why`: a message, or "". */
+/* Completes the request. `why` is a message that explains an error, or "" if there is none. */
 static void finish(struct node *node, struct op *op, enum err err, enum outcome outcome,
                    const char *why)
 {
@@ -69,7 +73,10 @@ void change_submit(struct node *node, struct op *op)
 
 /* ---- on the leader */
 
-/* A request waits a little for members that have just started, or have just been asked. */
+/* Returns true once the request has waited long enough for the members to respond. The first call
+ * starts that wait. A member may have just started, or its answer may be on its way, so the leader
+ * does not refuse a request at once. The wait lasts two commit timeouts, but at most half of the
+ * request's remaining time. */
 static bool has_waited(struct node *node, struct op *op, uint64_t now_ms)
 {
     if (op->change.stage != CHANGE_ASKING) {
@@ -143,19 +150,22 @@ static void begin_change(struct node *node, struct op *op, uint64_t now_ms)
                        : plan_change(node, &plan, change);
     if (awaits_answers && !over)
         return;
-    if (err == OK && plan.satisfied) { /* done, or about to be */
+    /* The latest configuration is already as requested, but may not be applied yet. */
+    if (err == OK && plan.satisfied) {
         await_applied(node, op);
         return;
     }
     if (err == OK && !plan_can_propose(node))
         err = ERR_CHANGE_UNDER_WAY;
-    /* Force does not override this: without a majority of the new voters nothing could commit, not
-     * even a rollback. */
+    /* Even a forced change must pass this check. Without a majority of the new voters, nothing
+     * could be committed any more, not even an entry that undoes the change. */
     if (err == OK)
         err = plan_check_quorum(node, &plan, op->change.index);
     bool removes_last_voter = change->type == MEMBER_REMOVE && configs_is_sole_voter(node) &&
                               change->id == node->config.identity.id;
-    /* A node that lost its disk a moment ago still counts as alive at its own address. */
+    /* Two errors may go away after a short wait. Missing voters may still answer. And a learner
+     * that has just lost its disk and rejoins under a new id conflicts with its old self, until the
+     * leader notices that the old learner is down. */
     bool may_pass = (err == ERR_QUORUM_AT_RISK && !removes_last_voter) ||
                     (err == ERR_MEMBER_EXISTS && plan_has_learner_at(node, change->raft_addr));
     if (may_pass && !over) {
@@ -175,7 +185,8 @@ static void begin_change(struct node *node, struct op *op, uint64_t now_ms)
         await_applied(node, op);
     else if (status == RAFT_INVALID)
         refuse(node, op, ERR_TOO_LARGE, "too many old and new members for a single change");
-    /* else retry later: nothing of this term is committed yet, or a transfer is in progress */
+    /* With any other status, the next iteration tries again. The Raft core is busy until it has
+     * committed an entry of this term, and during a leadership transfer. */
 }
 
 static void check_proposed(struct node *node, struct op *op)
@@ -192,7 +203,9 @@ static void check_transfer(struct node *node, struct op *op, uint64_t now_ms)
     const struct member_change *change = op->change.request;
     if (node->leader != 0 && node->leader != op->change.old_leader) {
         if (change->type != MEMBER_LEAD) {
-            op->change.stage = CHANGE_WAITING; /* resend to the new leader */
+            /* The old leader has handed over because the change removes it. The request now goes to
+             * the new leader. */
+            op->change.stage = CHANGE_WAITING;
         } else if (change->id == 0 || change->id == node->leader) {
             succeed(node, op);
         } else {
@@ -246,7 +259,9 @@ void change_on_reply(struct node *node, raft_id from, const struct frame *frame)
     enum err err = frame->change_reply.err;
     enum outcome outcome = frame->change_reply.outcome;
     if (err == ERR_NO_LEADER && outcome == OUTCOME_NOT_APPLIED) {
-        op->change.stage = CHANGE_WAITING; /* retried in a later iteration, to avoid ping-pong */
+        /* That node no longer leads. Retry in a later iteration, so that two nodes that disagree
+         * about the leader do not bounce the request back and forth. */
+        op->change.stage = CHANGE_WAITING;
         return;
     }
     if (err == OK && configuration_decode(frame->change_reply.configuration, &configuration) != OK)
@@ -260,7 +275,6 @@ void change_on_reply(struct node *node, raft_id from, const struct frame *frame)
 
 /* ---- work per loop iteration */
 
-/* Requests sent to the old leader are resent. */
 void change_new_leader(struct node *node)
 {
     struct op *op;
@@ -272,7 +286,8 @@ void change_new_leader(struct node *node)
         bool any_other = op->change.request->type == MEMBER_LEAD && op->change.request->id == 0;
         if (!lost || node->leader == 0)
             continue;
-        /* A transfer to any other voter must not be requested twice. */
+        /* Most requests start again with the new leader. But a request to transfer leadership to
+         * any other voter is now fulfilled, and repeating it would cause a second transfer. */
         op->change.stage = any_other ? CHANGE_TRANSFERRING : CHANGE_WAITING;
         op->change.old_leader = op->change.forwarded.leader;
     }

@@ -1,4 +1,5 @@
-/* change_requests.h - requests to change the members or the leader (OP_CHANGE). */
+/* change_requests.h - serves requests to change the members or the leader (OP_CHANGE). Any node
+ * accepts such a request, and a follower forwards it to the leader. */
 #ifndef NODE_MEMBERSHIP_CHANGE_REQUESTS_H
 #define NODE_MEMBERSHIP_CHANGE_REQUESTS_H
 
@@ -10,8 +11,13 @@
 
 void change_submit(struct node *node, struct op *op);
 void change_run(struct node *node);
-void change_expire(struct node *node, uint64_t now_ms); /* UINT64_MAX: ends all */
+/* Fails the requests whose deadline has passed at `now_ms`. UINT64_MAX fails all requests. */
+void change_expire(struct node *node, uint64_t now_ms);
+/* Call when the leader has changed. Requests that the old leader was handling start again with the
+ * new leader. */
 void change_new_leader(struct node *node);
+/* Call if the forwarded request with the id `request` has certainly not been sent to the node `to`.
+ * The request is then forwarded again. */
 void change_on_unsent(struct node *node, raft_id to, uint64_t request);
 void change_on_reply(struct node *node, raft_id from, const struct frame *frame);
 

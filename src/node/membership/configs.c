@@ -1,8 +1,10 @@
-/* configs.c - the configurations of the log, as the Raft core has them, with the addresses that go
- * with the ids.  All members that one of them names are peers.
+/* configs.c - keeps the cluster configurations that are in the log. The Raft core has the same
+ * list, but knows members only by id. This list adds their addresses, and every member that it
+ * names gets an entry in the table of peers.
  *
- * The list holds the configuration at the applied index and all later ones; on overflow it keeps
- * the newest, as in the Raft core.  An entry that is erased takes its configuration with it. */
+ * The list has the configuration at the applied index, and all later ones. If it overflows, the
+ * oldest configuration is dropped, as in the Raft core. Truncating the log also removes the
+ * configurations of the erased entries. */
 #include "configs.h"
 
 #include "../peers.h"
@@ -57,7 +59,8 @@ bool configs_bootstrapping(const struct node *node)
            raft_last_position(node->raft).index == raft_first_index(node->raft) - 1;
 }
 
-/* All first members have voted by then, so their programs are known. */
+/* The first leader needs the votes of all founding members. So when it calls this function, it has
+ * heard from each of them which versions its program supports. */
 uint16_t configs_first_version(const struct node *node)
 {
     const struct raft_members *members = &configs_current(node)->members;
@@ -126,7 +129,7 @@ bool configs_find_announcement(const struct node *node, raft_id id, struct membe
     return false;
 }
 
-/* ---- peers */
+/* ---- keeping the table of peers in step with the configurations */
 
 static void add_member_peers(struct node *node, const struct configuration *configuration)
 {
@@ -145,7 +148,9 @@ static void add_member_peers(struct node *node, const struct configuration *conf
     }
 }
 
-/* The latest configuration takes precedence, including for slots in a full peer table. */
+/* Recomputes which peers are members. The configurations are visited from newest to oldest. So the
+ * newest one decides a peer's properties, and its members get the free slots if the table is nearly
+ * full. */
 static void update_peers(struct node *node)
 {
     bool was[PEERS_MAX];
@@ -159,7 +164,9 @@ static void update_peers(struct node *node)
     for (uint32_t i = node->configs->n; i-- > 0;) {
         add_member_peers(node, &node->configs->at[i].configuration);
         if (node->configs->at[i].index == node->config.identity.recovered_at)
-            break; /* earlier members are in the old cluster */
+            /* `holdfast recover` wrote this configuration. The members of earlier configurations
+             * belong to the old cluster. */
+            break;
     }
     for (uint32_t i = 0; i < n; i++) {
         struct peer *peer = peers_find(node, ids[i]);
@@ -178,7 +185,7 @@ static const char *address_of(struct node *node, const struct configuration *con
     return peer != NULL ? peer->raft_addr : configuration->raft_addr[i];
 }
 
-/* ---- the list */
+/* ---- updating the list of configurations */
 
 static void append(struct node *node, raft_index index, const struct configuration *configuration)
 {
@@ -275,8 +282,10 @@ void configs_log(const struct node *node)
 struct collection {
     struct node *node;
     raft_index next;
-    size_t bytes;        /* of the current read */
-    const char *unknown; /* part of the entry `next` */
+    size_t bytes; /* How many bytes the current call of the log's `read` has delivered. */
+    /* If this program cannot apply the entry `next`, a phrase that names the reason. Otherwise
+     * NULL. */
+    const char *unknown;
 };
 
 static bool collect(void *arg, raft_index index, struct slice bytes)
@@ -296,7 +305,9 @@ static bool collect(void *arg, raft_index index, struct slice bytes)
         append(collection->node, index, &configuration);
     collection->next = index + 1;
     collection->bytes += bytes.size;
-    return collection->bytes < RECORD_SIZE_MAX; /* a read may hold its records in memory */
+    /* The log store may keep all records of one read in memory, so end the read after a limited
+     * number of bytes. The caller starts another read. */
+    return collection->bytes < RECORD_SIZE_MAX;
 }
 
 static void initial_configuration(const struct node *node, struct configuration *out)
@@ -319,7 +330,9 @@ enum err configs_boot(struct node *node, raft_index first, raft_index last, char
     struct config_at base;
     raft_index applied = statemachine_applied(node->sm);
     node->configs = memory_new(sizeof *node->configs);
-    if (node->modes.stateless) { /* the first configuration may be long obsolete */
+    /* A node that has lost its state starts with no configuration, and gets one with a snapshot. It
+     * must not use the cluster's initial configuration, which may be long obsolete. */
+    if (node->modes.stateless) {
         memset(&base, 0, sizeof base);
     } else if (!statemachine_configuration(node->sm, &base.configuration, &base.index)) {
         initial_configuration(node, &base.configuration);

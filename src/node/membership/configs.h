@@ -1,13 +1,13 @@
 /* configs.h - the cluster configurations in the log: the members and their addresses.
  *
- * The newest configuration is in effect, committed or not (thesis 4.1).  With applied index 40,
- * while D replaces C:
+ * The newest configuration is in effect, whether it is committed or not (thesis 4.1). In this
+ * example, the applied index is 40, and the node D is replacing the node C:
  *
- *   at[0]  index 12  A B C, learner D
- *   at[1]  index 41  joint: A B C and A B D
- *   at[2]  index 42  A B D                     configs_current
+ *     at[0]  index 12  A B C, learner D
+ *     at[1]  index 41  joint: A B C and A B D
+ *     at[2]  index 42  A B D                     configs_current
  *
- * Applying entry 41 drops at[0]; truncating the log from 42 drops at[2]. */
+ * Applying entry 41 drops at[0]. Truncating the log from entry 42 on drops at[2]. */
 #ifndef NODE_MEMBERSHIP_CONFIGS_H
 #define NODE_MEMBERSHIP_CONFIGS_H
 
@@ -21,59 +21,79 @@
 #include <holdfast/raft.h>
 
 struct configs {
+    /* at[0] is the configuration at the applied index. The other elements are the later
+     * configurations in the log, oldest first. */
     struct config_at {
-        raft_index index; /* of its log entry */
+        raft_index index; /* The index of the log entry that has this configuration. */
         struct configuration configuration;
-    } *at; /* [0]: as of the applied index; then those after it in the log */
+    } *at;
     uint32_t n;
-    struct blob *announcements[MEMBERS_MAX]; /* the last ones that were unapplied at startup */
-    uint32_t n_announcements;                /* all of them; the array is a ring */
+    /* An announcement is a log entry in which a member publishes its name and addresses. This ring
+     * buffer has the latest announcements that were in the log, but not applied, at startup. */
+    struct blob *announcements[MEMBERS_MAX];
+    /* How many announcements were put into the ring, including overwritten ones. */
+    uint32_t n_announcements;
 };
 
-/* Reads them from the state and the log.  ERR_NOT_FOUND: neither they nor node->config name the
- * members. */
+/* At startup, reads the configurations from the state and from the log entries `first` to `last`.
+ * Returns ERR_NOT_FOUND if neither the state nor node->config names the members. After any error,
+ * `message` (STORAGE_MESSAGE_MAX bytes) has a text for the operator. */
 MUST_CHECK enum err configs_boot(struct node *node, raft_index first, raft_index last,
                                  char *message);
 void configs_fini(struct node *node);
-/* For raft_init: an array (malloc'ed) of those after the first. */
+/* Returns the `*n` configurations that follow the applied one, in the form that raft_init takes.
+ * The caller frees the array. */
 struct raft_config_at *configs_for_boot(const struct node *node, uint32_t *n);
 
 const struct configuration *configs_current(const struct node *node);
-/* The log index of the current configuration. */
+/* Returns the index of the log entry that has the current configuration. */
 raft_index configs_last_index(const struct node *node);
 uint32_t configs_voters(const struct configuration *configuration);
-uint32_t configs_copies(const struct configuration *configuration); /* voters with data */
-/* The first members are still waiting for each other. */
+/* Returns the number of voters that store data, which excludes a witness. */
+uint32_t configs_copies(const struct configuration *configuration);
+/* Whether the cluster is new, and its founding members are still waiting for each other to elect
+ * the first leader. */
 bool configs_bootstrapping(const struct node *node);
-/* The log holds a configuration without this node, which was a member until then. */
+/* Whether this node is being removed: the applied configuration lists it, but the newest
+ * configuration in the log does not. */
 bool configs_is_leaving(const struct node *node);
-/* One of the configurations since the applied index lists it. */
+/* Whether the applied configuration, or any later one in the log, lists the node `id`. */
 bool configs_is_recent_member(const struct node *node, raft_id id);
 bool configs_is_voter(const struct node *node, raft_id id);
-bool configs_is_sole_voter(const struct node *node); /* this node is the only voter with data */
-/* What a member has announced, if the log held that at startup and the state did not.  After a
- * crash the state lacks its last moments, and without a leader it does not catch up. */
+/* Whether this node is the only voter that stores data. */
+bool configs_is_sole_voter(const struct node *node);
+/* Looks for a member's name and addresses in the log entries that were not applied at startup.
+ * Returns false if those entries have none for `id`. A crash loses the most recently applied
+ * entries, and a node cannot apply them again until there is a leader. This function provides the
+ * names meanwhile. */
 bool configs_find_announcement(const struct node *node, raft_id id, struct member_info *out);
-/* The data directory that the log records for this member; 0: none. */
+/* Returns the incarnation, the random id of a data directory, that the log records for the member
+ * `id`. Returns 0 if none is recorded. */
 raft_incarnation configs_incarnation(const struct node *node, raft_id id);
 
-/* Entries from `first` on are erased; then these are appended. */
+/* Call when the log's entries from the index `first` on are erased. Drops their configurations. */
 void configs_truncate(struct node *node, raft_index first);
+/* Call when an entry with a configuration is appended to the log at `index`. */
 void configs_push(struct node *node, raft_index index, const struct configuration *configuration);
-/* Builds a configuration from the Raft core's members.  Addresses and learner plans come from
- * `wanted` (or NULL) and the current configuration. */
+/* Builds a full configuration in `out` from the Raft core's `members`, which have no addresses.
+ * Each member's address, and what is planned for each learner, comes from `wanted` if it lists the
+ * member, and otherwise from the current configuration. `wanted` may be NULL. */
 void configs_build(struct node *node, const struct raft_members *members,
                    const struct configuration *wanted, struct configuration *out);
+/* Call when the entry `index` is applied. Drops the configurations that are superseded by then. */
 void configs_applied(struct node *node, raft_index index);
-/* A snapshot replaces the log up to `index`, or the whole log if !keep. */
+/* Call when a snapshot with this configuration replaces the log up to `index`. `keep` is true if
+ * the log's later entries stay, and false if the whole log is discarded. */
 void configs_install(struct node *node, raft_index index, const struct configuration *configuration,
                      bool keep);
-/* The state machine was reopened on an installed snapshot. */
+/* Takes the applied configuration from the state machine again, after a snapshot has replaced the
+ * state, or a witness has received a new list of members. */
 void configs_installed(struct node *node);
 void configs_log(const struct node *node);
 
-/* The cluster version for a new cluster's first entry: the highest that all members support.  0 if
- * there is no choice: a restored cluster keeps the version of its backup. */
+/* Returns the cluster version for the first entry of a new cluster, which is the highest version
+ * that all members support. Returns 0 if the version is not to be chosen, as in a restored cluster,
+ * which keeps the version of its backup. */
 uint16_t configs_first_version(const struct node *node);
 
 #endif

@@ -1,7 +1,8 @@
-/* learner_promotion.c - the membership changes that the leader makes by itself.
+/* learner_promotion.c - makes the membership changes that need no request from an operator.
  *
- * A learner that keeps up is promoted, and the member it replaces is removed in the same change.  A
- * learner that never connected is dropped. */
+ * At each heartbeat interval, the leader looks at its learners. It promotes a learner that keeps up
+ * with the log. If that learner replaces a member, the same change removes that member. The leader
+ * also removes a learner that has never connected. */
 #include "learner_promotion.h"
 
 #include "../health/member_health.h"
@@ -20,11 +21,14 @@
 
 #include <inttypes.h>
 
-enum { LEARNER_TIMEOUT_MS = 10 * 60 * 1000 }; /* one that never connected is dropped after this */
+/* The leader removes a learner that has not connected at all within this time. */
+enum { LEARNER_TIMEOUT_MS = 10 * 60 * 1000 };
 
 struct promotion {
     uint64_t next_ms;
-    raft_index proof; /* see plan_check_quorum */
+    /* Before a promotion, majorities of the old and the new voters must store this log entry, to
+     * prove that they are alive. After `proof_until_ms`, a newer entry is required. */
+    raft_index proof;
     uint64_t proof_until_ms;
 };
 
@@ -33,7 +37,8 @@ void promotion_start(struct node *node)
     node->promotion = memory_new(sizeof *node->promotion);
 }
 
-/* True: the plan was changed. */
+/* Adds to `plan` the promotion or the removal of the learner at position `i` of the current
+ * configuration, if either is due. Returns true if it has changed the plan. */
 static bool check_learner(struct node *node, uint32_t i, struct plan *plan)
 {
     const struct configuration *current = configs_current(node);
@@ -41,7 +46,8 @@ static bool check_learner(struct node *node, uint32_t i, struct plan *plan)
     struct raft_progress progress;
     if (peers_find(node, id) == NULL || !core_progress(node, id, &progress))
         return false;
-    /* Promotion waits for the name, so that an operator can replace a voter that fails at once. */
+    /* A learner is promoted only after it has published its name in the log. If the new voter then
+     * fails at once, the operator can refer to it by name to replace it. */
     if (!current->stays[i] && plan_is_promotable(node, id) && statemachine_member(node->sm, id))
         return plan_promote(plan, id) == OK;
     if (progress.last_contact == 0 && health_age_ms(node, id) >= LEARNER_TIMEOUT_MS) {
@@ -86,7 +92,7 @@ void promotion_run(struct node *node)
                  plan.to.members.n);
 }
 
-/* Checks are needed only while there are learners. */
+/* The leader needs a timer for promotions only while the cluster has learners. */
 uint64_t promotion_deadline(const struct node *node)
 {
     const struct configuration *current = configs_current(node);

@@ -1,4 +1,5 @@
-/* learner_promotion.h - the leader's automatic changes. */
+/* learner_promotion.h - the leader promotes learners that have caught up, and removes learners that
+ * never connect. */
 #ifndef NODE_MEMBERSHIP_LEARNER_PROMOTION_H
 #define NODE_MEMBERSHIP_LEARNER_PROMOTION_H
 

@@ -1,11 +1,15 @@
-/* lost_writes.c - detects that this node has lost acknowledged writes.  It is then not the same
- * voter any more: its directory is an old copy, or its disk lost flushed data.
+/* lost_writes.c - detects that this node has lost log entries that it had acknowledged. That
+ * happens if its data directory was replaced by an old copy, or if its disk has lost flushed data.
+ * Raft is unsafe if such a node keeps voting.
  *
- * The leader returns a node's latest receipt of this term when that node starts, or refuses an
- * append below the receipt's index (most such refusals are only late, and the Raft core ignores
- * them).  Within a term, a log never shrinks below an index acknowledged in that term, even if
- * messages are delayed, lost or duplicated.  So a node with a shorter log has lost writes.  It
- * records that durably, stops, and refuses to restart. */
+ * With each acknowledgement, a follower sends the leader a signed *receipt* for the term and the
+ * index. The leader keeps the latest receipt of its term. It returns the receipt to the follower
+ * when the follower restarts, or rejects an append below the receipt's index. Most such rejections
+ * are merely delayed messages, which the Raft core ignores.
+ *
+ * Within one term, a log never shrinks below an index that was acknowledged in that term, even if
+ * messages are delayed, lost or duplicated. So a node whose log is shorter than its own receipt has
+ * lost writes. It records that on disk, stops, and refuses to start again. */
 #include "lost_writes.h"
 
 #include "../health/digest_check.h"
@@ -26,15 +30,20 @@
 
 static const char ROW[] = "lost_writes";
 
-/* ---- receipts.  With each acknowledgement the leader gets the term, the index, and a proof: their
- * SHA-256 hash with a secret key from the log's meta rows.  Only this data directory can compute
- * it, so no peer can make a node believe that it has lost writes. */
+/* ---- receipts
+ *
+ * A receipt accompanies each acknowledgement to the leader. It has the term, the index, and a
+ * proof: a SHA-256 hash of both numbers and a secret key. That key exists only in this data
+ * directory. So no peer can forge a receipt to make this node believe that it has lost writes. */
 
 struct receipts {
     unsigned char key[DIRECTORY_KEY_SIZE];
-    bool ready;                   /* the key is durable */
-    struct raft_position highest; /* stored at the start, or acknowledged since */
-    bool has_lost_writes;         /* a receipt has proved a loss, and the node is about to stop */
+    bool ready; /* True once `key` is on disk. No receipts are sent before that. */
+    /* The highest log position that this process has found on disk at its start, or has
+     * acknowledged since. */
+    struct raft_position highest;
+    /* True once a receipt has proved a loss. The node is then about to stop. */
+    bool has_lost_writes;
 };
 
 void lost_start(struct node *node)
@@ -76,8 +85,11 @@ void receipt_send(struct node *node, const struct raft_msg *reply)
     peers_send(node, reply->to, LANE_BULK, true, &frame);
 }
 
-/* The index up to which this directory can account for its receipts of `term`.  A witness's present
- * mark would hide a loss: the first heartbeat raises it. */
+/* Returns the highest index that this node can have acknowledged in `term`, judging by its data. A
+ * receipt for a higher index proves a loss.
+ *
+ * A witness stores no entries, only a position in the log, and the leader's first heartbeat already
+ * advances that position. That would hide a loss, so a witness uses `highest` instead. */
 static raft_index receipt_bound(const struct node *node, raft_term term)
 {
     if (!node_is_witness(node))
@@ -85,7 +97,7 @@ static raft_index receipt_bound(const struct node *node, raft_term term)
     return node->receipts->highest.term == term ? node->receipts->highest.index : 0;
 }
 
-/* ---- losses */
+/* ---- detecting and recording a loss */
 
 static void stop(struct node *node, const char *what)
 {
@@ -97,7 +109,9 @@ static void stop(struct node *node, const char *what)
     node->host.refused(node->host.arg, why);
 }
 
-/* The key is stored before the first receipt is sent, so a copy of the directory includes it. */
+/* A new directory's key is written to disk before the first receipt is sent. So even an old copy of
+ * the directory has the key, and can verify the receipts that were signed after the copy was
+ * made. */
 void lost_load(struct node *node)
 {
     char text[META_TEXT_MAX];
@@ -112,10 +126,13 @@ void lost_load(struct node *node)
     log_writer_save_row(node, DIRECTORY_KEY_ROW, text);
 }
 
-/* A later leader holds all that was committed before it (§5.4.3): so one of the two has lost
- * entries that were acknowledged, as when a majority came back with old copies of their disks.  If
- * the leader's entry is committed, too, a majority follows it, and clients must not see two
- * histories: this node stops serving. Its data is the only trace of what was lost. */
+/* A leader's log has every entry that was committed before its election (§5.4.3). If it differs
+ * from what is committed here, then one of the two nodes has lost acknowledged entries. For
+ * example, a majority may have restarted with old copies of their disks.
+ *
+ * If the leader's conflicting entry is committed too, a majority follows that leader. This node
+ * then stops serving, so that clients do not see two histories. It keeps its data, which may be the
+ * only copy of the lost writes. */
 void lost_on_contradiction(struct node *node, const struct raft_update *update)
 {
     raft_index index = update->contradiction.index;
@@ -132,7 +149,9 @@ void lost_on_contradiction(struct node *node, const struct raft_update *update)
         digest_contradicted(node, index);
 }
 
-/* Returns a member's newest receipt to it, if its index is above `below`. */
+/* On the leader, sends the member `to` the latest receipt that the member has signed in this term,
+ * so that the member can compare the receipt with its log. Does nothing unless the receipt's index
+ * is above `below`. */
 static void return_receipt(struct node *node, raft_id to, raft_index below)
 {
     const struct peer *peer = peers_find(node, to);
@@ -174,7 +193,8 @@ void lost_on_acknowledged(struct node *node, raft_id from, const struct frame *f
         keep_receipt(peers_find(node, from), frame);
         return;
     }
-    /* A receipt from a term later than this node's also proves a loss. */
+    /* A genuine receipt proves a loss if this node's log is shorter than the receipt says, or if
+     * this node has not even reached the receipt's term. */
     if (node->receipts->has_lost_writes || term < node->term ||
         (term == node->term && last >= index) || !node->receipts->ready ||
         frame->proof != proof(node, term, index))

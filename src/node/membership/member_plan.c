@@ -1,7 +1,8 @@
-/* member_plan.c - validates a requested membership change and computes the next configuration.
+/* member_plan.c - validates a requested membership change, and computes the next configuration.
  *
- * What is planned for a learner is stored in the configuration, so the next leader can continue it.
- * learner_promotion.c makes the automatic changes. */
+ * A new member always begins as a learner. The configuration records whether that learner is to be
+ * promoted, and which member it replaces. So a new leader can continue a change that its
+ * predecessor began. learner_promotion.c carries out the promotions. */
 #include "member_plan.h"
 
 #include "../health/leadership.h"
@@ -34,7 +35,7 @@ __attribute__((format(printf, 3, 4))) static enum err refuse(struct plan *plan, 
     return err;
 }
 
-/* ---- would the cluster still work? */
+/* ---- checking that the cluster would still have a working majority after a change */
 
 static struct raft_progress progress_of(const struct node *node, raft_id id)
 {
@@ -48,6 +49,8 @@ static bool counts(const struct node *node, raft_id id, enum health worst, raft_
     return health_of(node, id) <= worst && progress_of(node, id).match >= proof;
 }
 
+/* Returns OK if a majority of the voters in `c` have the health `worst` or better, and have stored
+ * the log entry `proof`. Otherwise plan->why names the least healthy of the missing voters. */
 static enum err check_majority(const struct node *node, struct plan *plan,
                                const struct configuration *c, enum health worst, raft_index proof)
 {
@@ -74,8 +77,9 @@ static enum err check_majority(const struct node *node, struct plan *plan,
         health_name(named_health > HEALTH_DEFRAGMENTING ? named_health : HEALTH_BEHIND));
 }
 
-/* An answer to a heartbeat proves nothing about a disk, so the leader appends a no-op, which a
- * witness stores too. */
+/* An answer to a heartbeat does not show that a member's disk works. So the leader appends an empty
+ * entry, which every member must store, even a witness. Only one such entry is in flight at a
+ * time. */
 void plan_request_proof(struct node *node, raft_index proof)
 {
     static const enum raft_kind noop = RAFT_NOOP;
@@ -85,15 +89,16 @@ void plan_request_proof(struct node *node, raft_index proof)
                   NULL);
 }
 
-/* The standard is the present majority's health: if all disks are full, the members can still be
- * replaced one by one. */
+/* A voter counts if it is at least as healthy as a majority of the current voters. With a fixed
+ * standard, the members of a cluster whose disks are all full could not be replaced one by one. */
 enum err plan_check_quorum(struct node *node, struct plan *plan, raft_index proof)
 {
     const struct configuration *current = configs_current(node);
     enum health worst = health_of_majority(node, &current->members);
     if (worst < HEALTH_DEFRAGMENTING)
         worst = HEALTH_DEFRAGMENTING;
-    /* Health first, so that a hopeless promotion does not keep appending entries. */
+    /* Check the voters' health before appending an entry for them to store. Otherwise a promotion
+     * that cannot succeed would keep appending entries. */
     enum err err = check_majority(node, plan, &plan->to, worst, 0);
     if (err != OK)
         return err;
@@ -102,7 +107,8 @@ enum err plan_check_quorum(struct node *node, struct plan *plan, raft_index proo
     return err == OK ? check_majority(node, plan, &plan->to, worst, proof) : err;
 }
 
-/* A voter without space for the data and its deletes could stop the cluster. */
+/* The learner must have disk space for all data, including the reserve for deleting that data. A
+ * voter without that space could block all writes of the cluster. */
 bool plan_is_promotable(const struct node *node, raft_id id)
 {
     return health_of(node, id) <= HEALTH_FULL && peers_find(node, id)->report.space.charge_limit >=
@@ -147,8 +153,9 @@ void plan_remove(struct configuration *c, raft_id id)
             c->replaces[i] = 0;
 }
 
-/* A learner that is replaced passes on its own plan, so the result does not depend on which of the
- * two catches up first. */
+/* Removes the member `old`, which `successor` replaces. If `old` is a learner that was itself meant
+ * to replace a third member, that member is removed too, and so on. So the result does not depend
+ * on which of the two learners catches up first. */
 static void remove_replaced(struct configuration *c, raft_id old, raft_id successor)
 {
     for (int slot; old != successor && (slot = configuration_slot(c, old)) >= 0;) {
@@ -182,7 +189,8 @@ enum err plan_promote(struct plan *plan, raft_id id)
 
 static raft_id new_member_id(struct node *node)
 {
-    uint64_t z = node->config.seed + ++node->next_request + node_now(node); /* splitmix64 */
+    /* The next lines scramble this number with the splitmix64 hash function. */
+    uint64_t z = node->config.seed + ++node->next_request + node_now(node);
     z = (z ^ (z >> 30)) * 0xbf58476d1ce4e5b9u;
     z = (z ^ (z >> 27)) * 0x94d049bb133111ebu;
     z ^= z >> 31;
@@ -198,8 +206,12 @@ bool plan_has_learner_at(const struct node *node, const char *raft_addr)
     return false;
 }
 
-/* A learner may rejoin after losing its directory.  It then replaces the unresponsive learner at
- * its address and inherits its plan. */
+/* Checks whether another member has the address of the new member, which is at position `newcomer`
+ * of the plan.
+ *
+ * A learner that has lost its data directory joins again from the same address, with a new id. So
+ * an old learner at that address is removed if it is down, and the new member takes over what was
+ * planned for it. Any other conflict is an error. */
 static enum err resolve_address_conflict(struct node *node, struct plan *plan,
                                          const struct member_change *change, uint32_t newcomer)
 {
@@ -229,9 +241,10 @@ static enum err resolve_address_conflict(struct node *node, struct plan *plan,
     return OK;
 }
 
-/* The learner that was added for a joining node, or that an earlier copy of its request has made;
- * -1 if not found.  Each node that joins is recorded with its incarnation, so a learner without
- * one has never had a data directory. */
+/* Returns the position in `c` of a learner that already stands for the joining node, or -1 if there
+ * is none. An earlier copy of the node's request may have added that learner, which then has the
+ * same incarnation (the random id of a data directory). Or an operator has added the learner in
+ * advance, and it has no incarnation yet. */
 static int find_own_learner(const struct node *node, const struct configuration *c,
                             const struct member_change *change, raft_id replaces)
 {
@@ -276,7 +289,9 @@ static enum err add(struct node *node, struct plan *plan, const struct member_ch
     }
     for (uint32_t i = 0; c->members.n == MEMBERS_MAX && i < MEMBERS_MAX; i++)
         if (strcmp(c->raft_addr[i], change->raft_addr) == 0 && !c->members.at[i].voter)
-            plan_remove(c, c->members.at[i].id); /* replaces the learner expected there */
+            /* The cluster is full, but the new member can take the slot of a learner with the same
+             * address. */
+            plan_remove(c, c->members.at[i].id);
     if (c->members.n == MEMBERS_MAX)
         return refuse(plan, ERR_TOO_LARGE, "a cluster has at most %d members", MEMBERS_MAX);
     uint32_t i = c->members.n++;
@@ -289,7 +304,8 @@ static enum err add(struct node *node, struct plan *plan, const struct member_ch
     return resolve_address_conflict(node, plan, change, i);
 }
 
-/* OK if `satisfied` (nothing to do); otherwise ERR_NO_MEMBER. */
+/* If `satisfied` is true, marks the plan as needing no change, and returns OK. Otherwise refuses
+ * the request because the member `id` does not exist. */
 static enum err satisfied_if(struct plan *plan, bool satisfied, raft_id id)
 {
     plan->satisfied = satisfied;
@@ -314,7 +330,8 @@ static enum err remove_member(struct node *node, struct plan *plan, raft_id id)
 static enum err promote_on_request(struct node *node, struct plan *plan, int i, bool force)
 {
     raft_id id = plan->to.members.at[i].id;
-    /* Not overridden by force: a voter that never votes could stall the cluster permanently. */
+    /* Even `force` cannot promote a learner that has never answered. A voter that never votes could
+     * leave the cluster without a majority for good. */
     if (progress_of(node, id).last_contact == 0)
         return refuse(
             plan, ERR_QUORUM_AT_RISK,
@@ -340,7 +357,7 @@ static enum err replace(struct node *node, struct plan *plan, const struct membe
     if (new == old)
         return refuse(plan, ERR_BAD_REQUEST, "a member cannot replace itself");
     if (c->replaces[new] == change->id) {
-        plan->satisfied = true; /* already in progress */
+        plan->satisfied = true; /* This replacement is already in progress. */
         return OK;
     }
     if (c->members.at[new].voter)
@@ -377,7 +394,9 @@ static enum err plan_request(struct node *node, struct plan *plan,
     return refuse(plan, ERR_BAD_REQUEST, "not a valid membership change");
 }
 
-/* A witness that joins must be promotable now, so that it does not wait for ever. */
+/* A new witness is added as a learner, and promoted later. If that promotion would be invalid, for
+ * example because there is another witness, the learner would wait forever. So the promotion is
+ * tried here on a copy of the plan, and the request is refused if it fails. */
 enum err plan_change(struct node *node, struct plan *plan, const struct member_change *change)
 {
     static struct plan later;
@@ -392,12 +411,15 @@ enum err plan_change(struct node *node, struct plan *plan, const struct member_c
     return err;
 }
 
-/* ---- finalizing an upgrade: raises the cluster version to the highest that all members support.
- * Each member states that in every envelope.
+/* ---- finalizing an upgrade
  *
- * No check can stop a member from going back to the old program a moment later.  Such a member
- * stores no entry of the new version (inbox.c), so it cannot lead once one is committed, and the
- * others then refuse it (peer_identity.c). */
+ * Finalizing raises the cluster version to the highest version that all members support. Each
+ * member states its supported version in every message.
+ *
+ * No check can stop a member from going back to the old program a moment later. That is safe,
+ * because the old program refuses to store entries of the new version (inbox.c). So the member
+ * cannot lead once such an entry is committed, and the other members then refuse it
+ * (peer_identity.c). */
 
 enum err plan_finalize(struct node *node, struct plan *plan, uint64_t asked_ms,
                        bool *awaits_answers)
@@ -410,7 +432,8 @@ enum err plan_finalize(struct node *node, struct plan *plan, uint64_t asked_ms,
     for (const struct node_member *at = members; at < members + n; at++) {
         const struct peer *peer = peers_find(node, at->id);
         uint16_t supported = peers_supported_version(node, at->id);
-        /* An earlier message may be from a program that has been replaced since. */
+        /* Only a message that arrived after the request counts. Since an earlier message, the
+         * member may have been restarted with another version of the program. */
         bool has_answered = at->id == node->config.identity.id ||
                             (peer != NULL && peer->last_contact_ms > asked_ms);
         const char *name = at->name[0] != '\0' ? at->name : at->raft_addr;
@@ -435,8 +458,8 @@ enum err plan_finalize(struct node *node, struct plan *plan, uint64_t asked_ms,
 
 /* ---- proposing */
 
-/* Applied, too: the members that the last change removed must be known before one is added
- * (B37). */
+/* The last change must be applied as well as committed. Applying it records the ids of removed
+ * members, and those ids must never be added again (known bug B37 in docs/internals/TESTING.md). */
 bool plan_can_propose(const struct node *node)
 {
     bool committed;

@@ -1,4 +1,8 @@
-/* member_plan.h - what the configuration is to become. */
+/* member_plan.h - prepares a membership change on the leader.
+ *
+ * A *plan* is the desired next configuration. The caller computes it with plan_change, checks with
+ * plan_check_quorum that the cluster would still work, and passes it to the Raft core with
+ * plan_propose. */
 #ifndef NODE_MEMBERSHIP_MEMBER_PLAN_H
 #define NODE_MEMBERSHIP_MEMBER_PLAN_H
 
@@ -11,30 +15,42 @@
 
 struct plan {
     struct configuration to;
-    bool satisfied;               /* there is nothing to do */
-    char why[CHANGE_WHY_MAX + 1]; /* the reason if the change is refused */
+    bool satisfied; /* True if the current configuration already fulfils the request. */
+    char why[CHANGE_WHY_MAX + 1]; /* If the change is refused, this message explains why. */
 };
 
-/* Starts from the current configuration, not joint and without the members that are leaving. */
+/* Initialises the plan with the current configuration. If that is a joint configuration, the plan
+ * gets only its new half, without the members that are leaving. */
 void plan_init(const struct node *node, struct plan *plan);
 void plan_remove(struct configuration *c, raft_id id);
-/* Makes the learner a voter, and removes the member that it replaces.  Changes nothing if the plan
- * no longer has that learner, or there would be too many voters. */
+/* Makes the learner `id` a voter in the plan, and removes the member that it replaces. Returns an
+ * error, and leaves plan->to unchanged, if the plan has no such member, or would have too many
+ * voters or witnesses. */
 MUST_CHECK enum err plan_promote(struct plan *plan, raft_id id);
+/* Whether the learner `id` keeps up with the log, and has disk space for the data. */
 bool plan_is_promotable(const struct node *node, raft_id id);
+/* Initialises the plan with the configuration that `change` asks for. If the request is invalid,
+ * returns an error and sets plan->why. */
 enum err plan_change(struct node *node, struct plan *plan, const struct member_change *change);
-/* The same for MEMBER_FINALIZE, which was requested at `asked_ms`.  `awaits_answers`:
- * some member has not answered since then, so the result may still change. */
+/* Initialises a plan that raises the cluster version (MEMBER_FINALIZE). Sets `*awaits_answers` if
+ * some member has sent no message since the request arrived at `asked_ms`. A later call may then
+ * have another result. */
 enum err plan_finalize(struct node *node, struct plan *plan, uint64_t asked_ms,
                        bool *awaits_answers);
-/* ERR_QUORUM_AT_RISK until healthy majorities of the new and the current voters have stored the
- * entry `proof`: the first one after the request. */
+/* Checks that the cluster works both before and after the change. Healthy majorities of the current
+ * and of the new voters must have stored the log entry `proof`, which is the first entry after the
+ * request. Returns ERR_QUORUM_AT_RISK until they have. */
 enum err plan_check_quorum(struct node *node, struct plan *plan, raft_index proof);
-void plan_request_proof(struct node *node, raft_index proof); /* for a later check */
+/* Appends an empty entry, unless the log already has one at or after the index `proof`. A later
+ * plan_check_quorum can then see which members have stored it. */
+void plan_request_proof(struct node *node, raft_index proof);
 bool plan_has_learner_at(const struct node *node, const char *raft_addr);
-/* True: the plan removes this node, and a transfer is in progress to avoid an election timeout. */
+/* If the plan removes this node, begins to transfer the leadership, so that the cluster need not
+ * wait for an election timeout. Returns true if that transfer is in progress. The next leader then
+ * proposes the change. */
 bool plan_yields_first(struct node *node, const struct plan *plan);
-bool plan_can_propose(const struct node *node); /* no change is under way */
+/* Whether the previous membership change is complete, so that a new one may begin. */
+bool plan_can_propose(const struct node *node);
 enum raft_status plan_propose(struct node *node, const struct plan *plan);
 
 #endif

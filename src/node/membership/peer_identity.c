@@ -1,9 +1,11 @@
-/* peer_identity.c - checks the identity of a sender.  Each data directory has a random incarnation,
- * and the log records each member's.  So a node whose disk was wiped cannot come
- * back under its old id and vote twice, whichever nodes met it before (B37).
+/* peer_identity.c - checks that the sender of a message is the member that it claims to be.
  *
- * The Raft core counts no vote and no acknowledgement from another data directory.  Here such a
- * node is refused with the reason; refusals.h says what it concludes from that. */
+ * Each data directory has a random id, its *incarnation*, and the log records the incarnation of
+ * each member. So a node whose disk was wiped cannot come back under its old member id and vote
+ * twice, even towards nodes that have never met it (known bug B37 in docs/internals/TESTING.md).
+ *
+ * The Raft core already ignores votes and acknowledgements from another incarnation. This file also
+ * sends such a node a *refusal*, a message with the reason. refusals.h says how the node reacts. */
 #include "peer_identity.h"
 
 #include "../peers.h"
@@ -23,12 +25,13 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Refusals begin with a word that the refused node understands.  Both nodes log them, so they say
- * which node they mean. */
+/* A refusal begins with one of these words, from which the refused node learns the reason. Both
+ * nodes log the message, so its text must make clear which of them it is about. */
 static const char REPLACED[] = REFUSAL_REPLACED, REMOVED[] = REFUSAL_REMOVED,
                   RECOVERED[] = "recovered", KNOWN[] = REFUSAL_KNOWN;
 
-/* A member of the cluster that this node was taken out of by `holdfast recover`. */
+/* Writes to `why` the refusal for a member of this node's former cluster, which this node has left
+ * through `holdfast recover`. */
 static void refuse_former(struct node *node, const struct envelope *envelope, char *why)
 {
     const struct identity *own = &node->config.identity;
@@ -55,16 +58,18 @@ static void list_members(const struct node *node, char *out, size_t size)
                                  current->raft_addr[i]);
 }
 
-/* The log records another data directory for it. */
+/* Whether the log records a different data directory for the sender than the one that the sender
+ * now has. */
 static bool has_other_incarnation(const struct node *node, const struct envelope *envelope)
 {
     raft_incarnation recorded = configs_incarnation(node, envelope->from);
     return recorded != 0 && recorded != raft_incarnation_of(envelope->incarnation);
 }
 
-/* Whether the newest configuration in the log gives this address to another voter.  An address
- * that a voter has moved to since does not count.  A sender that claims this node's own address is
- * misconfigured, for example with localhost on two machines. */
+/* Whether the newest configuration in the log gives `raft_addr` to a voter other than this node. An
+ * address that a voter has moved to since then does not count. This node's own address is excluded
+ * because a sender that claims it is merely misconfigured, for example with "localhost" on two
+ * machines. */
 static bool is_logged_address_of_other_voter(const struct node *node, const char *raft_addr)
 {
     const struct configuration *current = configs_current(node);
@@ -75,8 +80,9 @@ static bool is_logged_address_of_other_voter(const struct node *node, const char
     return false;
 }
 
-/* An unknown node is greeted: it may know another data directory under this node's id, and its
- * answer says so. */
+/* Adds an unknown sender to the table of peers, or returns NULL if that is not possible. Also sends
+ * it an empty message, to make it check this node's identity. If the sender knows this node's id
+ * with another data directory, its refusal will say so. */
 static struct peer *add_unknown_peer(struct node *node, const struct envelope *envelope)
 {
     struct peer *peer = NULL;
@@ -93,13 +99,15 @@ static struct peer *add_unknown_peer(struct node *node, const struct envelope *e
 static void refuse_cluster(struct node *node, const struct envelope *envelope, char *why)
 {
     const struct identity *own = &node->config.identity;
-    /* A member of another cluster takes this node for one of its own.  This node may have lost its
-     * disk, and bootstrapped again with its old flags. */
+    /* A member of another cluster has contacted this node, so it takes this node for one of its
+     * own. If this node has founded its cluster alone, it may have lost its disk and started again
+     * with its old flags. Contact the sender, whose refusal will show whether that is so. */
     if (refusals_is_lone_founder(node) && peers_find(node, envelope->from) != NULL)
         peers_greet(node, envelope->from);
     else if (refusals_is_lone_founder(node))
         add_unknown_peer(node, envelope);
-    /* Also match by address: a member that was replaced there has a different id. */
+    /* Check whether this cluster lists the sender as a member. Match the address as well as the id,
+     * because a member that has replaced the original one at that address has a different id. */
     if (has_other_incarnation(node, envelope) ||
         (!configs_bootstrapping(node) &&
          is_logged_address_of_other_voter(node, envelope->raft_addr))) {
@@ -124,7 +132,7 @@ static void refuse_cluster(struct node *node, const struct envelope *envelope, c
                  "this cluster started from a backup: the refused node must restore the same file "
                  "too, into an empty data directory (holdfast restore FILE, then its flags); a "
                  "witness needs only an empty data directory");
-    else if (node->leader != 0) /* else there may be nothing to join */
+    else if (node->leader != 0) /* Advise joining only if this cluster is known to work. */
         snprintf(why + used, REFUSAL_MAX - (size_t)used,
                  "it can join with an empty data directory and --join=%s instead of --peers",
                  own->raft_addr);
@@ -139,16 +147,17 @@ static void refuse_cluster(struct node *node, const struct envelope *envelope, c
                       envelope->from, envelope->cluster, own->cluster, members);
 }
 
-/* Applies regardless of the addressee: all the peers that the sender knew may have been
- * replaced. */
+/* If the sender was removed from the cluster, writes the refusal to `why` and returns true. It does
+ * not matter which node the sender meant to reach, because all members that it knew may have been
+ * replaced since. */
 static bool refuse_removed(struct node *node, const struct envelope *envelope, char *why)
 {
     const struct peer *peer = peers_find(node, envelope->from);
     if ((peer != NULL && peer->member) || !statemachine_was_removed(node->sm, envelope->from))
         return false;
-    /* A node without a data directory derives its id from its address alone.  If that id was
-     * removed, but a voter has the address, then that voter has lost its disk for the second
-     * time. */
+    /* A node with an empty data directory derives its id from its address. Suppose that this id was
+     * removed, but a voter with another id now has the address. Then the sender is that voter,
+     * which has already replaced the original member once, and has lost its disk again. */
     if (is_logged_address_of_other_voter(node, envelope->raft_addr))
         snprintf(why, REFUSAL_MAX,
                  "%s: the cluster knows the node at %s with another data directory", REPLACED,
@@ -159,8 +168,10 @@ static bool refuse_removed(struct node *node, const struct envelope *envelope, c
     return true;
 }
 
-/* An older program could not apply the log.  Only a committed version counts: an older leader may
- * still have to replace the entry that raises it. */
+/* If the sender's program is too old for the cluster version, writes the refusal to `why` and
+ * returns true. Such a program could not apply the log. Only the applied version counts: an
+ * uncommitted entry that raises the version may still have to be overwritten by a leader with the
+ * older program. */
 static bool refuse_outdated(const struct node *node, const struct envelope *envelope, char *why)
 {
     const struct config_at *applied = &node->configs->at[0];
@@ -175,8 +186,9 @@ static bool refuse_outdated(const struct node *node, const struct envelope *enve
     return true;
 }
 
-/* Whether `id` is this node's predecessor at the same address, which peers keep contacting for a
- * while.  Assumed true until this node sees its own membership. */
+/* Whether `id` belonged to the previous member at this node's address. Peers keep sending messages
+ * for that member here for a while, which is no error. Until this node finds itself in a
+ * configuration, it cannot tell, and returns true. */
 static bool is_predecessor(const struct node *node, raft_id id)
 {
     if (configuration_slot(configs_current(node), node->config.identity.id) < 0)
@@ -210,9 +222,10 @@ enum verdict identity_check(struct node *node, const struct envelope *envelope, 
         snprintf(why, REFUSAL_MAX, "the sender has the id of this node");
         return VERDICT_REFUSED;
     }
-    /* An unknown sender may be the leader of a later configuration: "servers process incoming RPC
-     * requests without consulting their current configurations" (thesis 4.1). Or it was removed and
-     * does not know it yet (B10). */
+    /* Messages from unknown senders are accepted. The sender may be the leader of a later
+     * configuration: "servers process incoming RPC requests without consulting their current
+     * configurations" (thesis 4.1). Or the sender was removed and does not know it yet (known bug
+     * B10 in docs/internals/TESTING.md). */
     struct peer *peer = peers_find(node, envelope->from);
     if (peer == NULL && (peer = add_unknown_peer(node, envelope)) == NULL) {
         snprintf(why, REFUSAL_MAX, "node %016" PRIx64 " is not a member", envelope->from);

@@ -1,4 +1,5 @@
-/* peer_identity.h - verifies a sender's id and data directory. */
+/* peer_identity.h - checks the cluster, the member id and the data directory of each message's
+ * sender. */
 #ifndef NODE_MEMBERSHIP_PEER_IDENTITY_H
 #define NODE_MEMBERSHIP_PEER_IDENTITY_H
 
@@ -7,7 +8,8 @@
 #include <holdfast/envelope.h>
 #include <holdfast/peer.h>
 
-/* Unless it is accepted, `why` (REFUSAL_MAX bytes) gets a message. */
+/* Decides whether to accept a message, judging by its header `envelope`. Unless the result is
+ * VERDICT_ACCEPTED, writes the reason to `why`, which must have REFUSAL_MAX bytes. */
 enum verdict identity_check(struct node *node, const struct envelope *envelope, char *why);
 
 #endif

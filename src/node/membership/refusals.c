@@ -1,4 +1,5 @@
-/* refusals.c - decides whether to believe a peer's refusal.  refusals.h has the rules. */
+/* refusals.c - decides whether to believe a peer that rejects this node's messages because this
+ * node was supposedly removed or replaced. refusals.h has the rules. */
 #include "refusals.h"
 
 #include "../modes.h"
@@ -30,7 +31,9 @@ bool refusals_is_fresh_cluster_id(const struct node *node, uint64_t cluster)
     return node->config.n_members > 0 && cluster == cluster_id_of(ids, node->config.n_members);
 }
 
-/* Until a founder has caught up, its log may hold writes that its state does not show yet. */
+/* Whether this node certainly has no client data, and so has nothing to lose by stopping. A node
+ * that has founded a cluster alone must first catch up after a restart, because its log may hold
+ * writes that its state does not show yet. */
 static bool has_no_data(const struct node *node)
 {
     if (configs_bootstrapping(node))
@@ -45,8 +48,11 @@ static bool refuses(const struct node *node, const struct peer *peer)
            node_now(node) < peer->refused_ms + REFUSAL_VALID_MS;
 }
 
-/* During a change, the new voters count: a leaving node's log may end with the joint entry.  A node
- * that is repairing its state has no configuration, and counts the members that it remembers. */
+/* Whether `peer` counts towards a majority of voters that refuse this node.
+ *
+ * In a joint configuration the new voters count, because that may be the last configuration that a
+ * removed node has received. A node that has lost its state has no configuration, so it counts all
+ * members that it remembers. */
 static bool counts_as_voter(const struct node *node, const struct peer *peer)
 {
     const struct configuration *current = configs_current(node);
@@ -54,7 +60,8 @@ static bool counts_as_voter(const struct node *node, const struct peer *peer)
     return node->modes.stateless ? peer->member : slot >= 0 && current->members.at[slot].voter;
 }
 
-/* A leader that still accepts this node has the newest configuration, and overrides the others. */
+/* Whether a majority of the voters has recently refused this node. Returns false while this node
+ * has a leader that accepts it, because the leader has the newest configuration. */
 static bool is_refused_by_majority(const struct node *node)
 {
     const struct configuration *current = configs_current(node);
@@ -92,7 +99,9 @@ enum refusal_outcome refusals_take(struct node *node, raft_id by, const char **w
     struct peer *peer = peers_find(node, by);
     bool is_founder = refusals_is_lone_founder(node), is_empty = has_no_data(node);
     bool says_removed = begins_with(*why, removed_prefix);
-    /* After `recover` or `restore`, the old cluster lists a node that is not wrong. */
+    /* REFUSAL_KNOWN says that another cluster lists this node as a member. That is expected after
+     * `holdfast recover` or `restore`. So it counts only if this node is empty or has founded a
+     * cluster alone, as happens after the loss of a disk. */
     bool says_replaced = begins_with(*why, REFUSAL_REPLACED) ||
                          ((is_founder || is_empty) && begins_with(*why, REFUSAL_KNOWN));
     if (peer == NULL || !(says_removed || says_replaced))
@@ -108,7 +117,8 @@ enum refusal_outcome refusals_take(struct node *node, raft_id by, const char **w
     return REFUSAL_DISPUTES;
 }
 
-/* This needs no timer: the health report wakes the loop every second. */
+/* This function needs no timer of its own, because the periodic status reports wake the event loop
+ * every second. */
 void refusals_run(struct node *node)
 {
     bool is_refused = false;

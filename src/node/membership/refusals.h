@@ -1,16 +1,19 @@
-/* refusals.h - what a node concludes when peers refuse it as removed or replaced.
+/* refusals.h - decides what a node does when peers reject its messages, saying that it was removed
+ * from the cluster or replaced by another data directory.
  *
- * A peer may be faulty, so its word alone must not end a node that has data:
+ * A peer may be faulty, so the word of one peer must not stop a node that has data:
  *
- *   this node                                  believes                  and then
- *   has no data yet                            any peer                  stops
- *   has founded a cluster alone, and has data  any peer, for a while     is disputed
- *   is any other member                        a majority of the voters  stops
+ *     this node                                  believes                  and then
+ *     has no data yet                            any peer                  stops
+ *     has founded a cluster alone, and has data  any peer, for a while     is disputed
+ *     is any other member                        a majority of the voters  stops
  *
- * The second row is for the founder of a cluster that has grown.  If it loses its disk, its old
- * flags make it found a second cluster, which may accept a write before the first one contacts it.
- * A *disputed* node serves no clients, but keeps running.  It asks the peer again every second, and
- * serves again once the refusals have ended. */
+ * The second row is for a node that has founded a cluster alone, which others have joined later. If
+ * that node loses its disk, its old flags make it found a second cluster. The second cluster may
+ * accept a write before the first cluster contacts it.
+ *
+ * A *disputed* node serves no clients, but keeps running. It contacts the refusing peer every
+ * second, and serves again once the refusals have ended. */
 #ifndef NODE_MEMBERSHIP_REFUSALS_H
 #define NODE_MEMBERSHIP_REFUSALS_H
 
@@ -18,9 +21,11 @@
 
 #include <holdfast/raft.h>
 
-/* The words with which refusals begin, in addition to those of holdfast/peer.h. */
+/* A refusal is a message whose first word gives the reason. This word means that the refused node
+ * was removed from the cluster. holdfast/peer.h defines further words. */
 #define REFUSAL_REMOVED "removed"
-/* The refused node is in another cluster, but the refusing node's cluster lists it as a member. */
+/* This word means that the refused node belongs to another cluster, although the refusing node's
+ * cluster lists it as a member. */
 #define REFUSAL_KNOWN "known"
 
 enum refusal_outcome {
@@ -30,14 +35,18 @@ enum refusal_outcome {
     REFUSAL_PROVES_REPLACEMENT
 };
 
-/* Takes the refusal `*why` from the peer `by`.  For a removal, advances `*why` to the reason. */
+/* Records that the peer `by` has refused this node with the message `*why`, and returns what
+ * follows from all recent refusals. With REFUSAL_PROVES_REMOVAL, `*why` is advanced past its first
+ * word. */
 enum refusal_outcome refusals_take(struct node *node, raft_id by, const char **why);
-/* Repeats the greetings of a disputed node, and ends the dispute when they are not refused. */
+/* While this node is disputed (see above), contacts the refusing peers every second. Lets the node
+ * serve clients again when no peer has refused it for a while. */
 void refusals_run(struct node *node);
 
-/* Whether this node has bootstrapped an empty cluster alone, and is still its only member. */
+/* Whether this node has founded an empty cluster alone, and is still that cluster's only member. */
 bool refusals_is_lone_founder(const struct node *node);
-/* Whether `cluster` is the id that the initial members would get without a restored backup. */
+/* Whether `cluster` is the id that this node's initial members get when they found an empty
+ * cluster. A cluster that is restored from a backup gets another id. */
 bool refusals_is_fresh_cluster_id(const struct node *node, uint64_t cluster);
 
 #endif

@@ -1,4 +1,5 @@
-/* roster.c - copies the leader's applied members into a witness's otherwise empty state. */
+/* roster.c - copies the list of members (the *roster*) from the leader's applied state into a
+ * witness's state, which is otherwise empty. */
 #include "roster.h"
 
 #include "configs.h"

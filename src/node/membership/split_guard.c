@@ -1,4 +1,9 @@
-/* split_guard.c - notices a superseded cluster from both sides, and fences its members. */
+/* split_guard.c - detects that `holdfast recover` or `restore` has created a newer copy of a
+ * cluster while the old cluster still runs.
+ *
+ * The new cluster only reports the old one. A member of the old cluster may be *fenced*: it stops
+ * voting and serving clients, so that the two clusters do not both accept writes. split_guard.h has
+ * the rules. */
 #include "split_guard.h"
 
 #include "../peers.h"
@@ -25,18 +30,29 @@
 static const char LINEAGE_WORD[] = "; lineage ", DRILL_ROW[] = "drill";
 
 struct split {
-    uint64_t counting_from_ms; /* the start of this process, or the end of the last fence */
-    uint64_t serving_ms;  /* since when it has had leaders, with only ordinary elections; or 0 */
-    struct lineage drill; /* a newer cluster that does not fence this node */
-    struct other_cluster other; /* the latest */
-    uint64_t other_ms;          /* when it was last heard of; 0: never */
-    /* A newer cluster has answered here, and no leader has outlasted that yet; "": none has. */
+    /* Time without a leader counts only from this moment: the start of this process, or the last
+     * time that this node ceased to be fenced. */
+    uint64_t counting_from_ms;
+    /* Since this time the node has always had a leader, apart from elections of ordinary length. 0
+     * if it has had none yet, or none for too long. */
+    uint64_t serving_ms;
+    /* Identifies a newer copy of the cluster that was created while this cluster was serving, as in
+     * a recovery drill. That copy never stops this node. */
+    struct lineage drill;
+    struct other_cluster other; /* The other cluster that this node was last in contact with. */
+    uint64_t other_ms;          /* When that contact was, or 0 if there has been none. */
+    /* The voter's address at which a newer copy of this cluster has answered. It is "" if there was
+     * no such answer, or once this cluster has shown that it still has a stable leader. */
     char superseded_at[ADDRESS_MAX + 1];
-    struct lineage met; /* that cluster */
-    uint64_t met_ms;    /* its first answer */
-    bool is_logged; /* the log says that a newer cluster runs, and not yet that this has ended */
-    uint64_t fenced_ms; /* when the fence began, or when this process found it recorded */
-    /* The latest answer of a newer cluster, or the start of this process. */
+    struct lineage met; /* Identifies the newer cluster that has answered at `superseded_at`. */
+    uint64_t met_ms;    /* When that newer cluster first answered. */
+    /* True if this node has logged that a newer cluster is running, and has not yet logged that it
+     * is gone. */
+    bool is_logged;
+    /* When this node stopped serving because of a newer cluster. If an earlier process did so, this
+     * is the start of this process. */
+    uint64_t fenced_ms;
+    /* When a newer cluster last answered, or else when this process started. */
     uint64_t newer_answer_us;
 };
 
@@ -48,7 +64,8 @@ static void note_other(struct node *node, const char *raft_addr, bool is_newer)
     split->other_ms = node_now(node);
 }
 
-/* The report ends at once when a member of this cluster runs at that address again. */
+/* The other cluster is no longer reported once a member of this cluster is in contact from the same
+ * address, because the other cluster must then have left that address. */
 const struct other_cluster *split_other_cluster(const struct node *node)
 {
     const struct split *split = node->split;
@@ -63,9 +80,10 @@ const struct other_cluster *split_other_cluster(const struct node *node)
     return &split->other;
 }
 
-/* ---- the new cluster */
+/* ---- on a member of the new cluster */
 
-/* A restored cluster supersedes nothing while it waits for its first members. */
+/* A restored cluster that still waits for its founding members cannot serve yet. So it does not
+ * claim to have replaced the old cluster. */
 void split_refuse(struct node *node, const struct envelope *envelope, char *why)
 {
     const struct lineage *lineage = &node->config.identity.lineage;
@@ -78,10 +96,11 @@ void split_refuse(struct node *node, const struct envelope *envelope, char *why)
         note_other(node, envelope->raft_addr, false);
 }
 
-/* ---- the old cluster */
+/* ---- on a member of the old cluster */
 
-/* Whether the peer is a voter, and is dialed at the address that the cluster has recorded for it.
- * An address that the peer has only advertised may be that of a copy of its data directory. */
+/* Whether the peer is a voter, and this node connects to it at the address that the cluster has
+ * recorded. An address that the peer has only claimed in a message is not trusted, because a copy
+ * of the peer's data directory may be running there. */
 static bool is_voter_at_configured_address(const struct node *node, const struct peer *peer)
 {
     const struct configuration *current = configs_current(node);
@@ -126,8 +145,11 @@ void split_on_refused(struct node *node, raft_id by, const char *why)
     split_run(node);
 }
 
-/* A cluster that has served since before the newer one was founded had not lost its majority.  A
- * wrong clock can mislead only a member that has a leader, and that member raises the alarm. */
+/* Whether this cluster has been serving since before the newer copy of it was created. In that case
+ * it had not lost its majority, and the recovery was only a drill.
+ *
+ * This compares the wall clocks of two machines. A wrong clock can mislead only a member that has a
+ * leader, and that member still raises an alarm about the newer cluster. */
 static bool is_drill(const struct node *node)
 {
     const struct split *split = node->split;
@@ -156,7 +178,7 @@ bool split_has_lasting_leader(const struct node *node)
            node_now(node) >= split->serving_ms + node_election_ms(node);
 }
 
-/* ---- the fence */
+/* ---- fencing: the node stops voting and serving, because a newer cluster has replaced its own */
 
 static void begin_fence(struct node *node)
 {
@@ -177,9 +199,11 @@ static void end_fence(struct node *node, const char *reason)
     log_info("this node is no longer fenced", "why=\"%s\"", reason);
 }
 
-/* The voter must have answered a report that this node sent on a connection of its own.  A process
- * that dials in, or calls back, only claims to be at that address.  The newer cluster may hold the
- * address of another voter too, so it must also have fallen silent. */
+/* Whether a voter of this cluster runs again at the address where the newer cluster had answered.
+ *
+ * The voter must have answered a status report on a connection that this node has opened. A process
+ * that connects to this node can claim any address. The answer must also come well after the newer
+ * cluster's last answer, because that cluster may still hold the address of another voter. */
 static bool has_voter_returned(const struct node *node)
 {
     const struct split *split = node->split;
@@ -192,7 +216,9 @@ static bool has_voter_returned(const struct node *node)
     return false;
 }
 
-/* A heartbeat would not show this: its sender may be an old leader that was only suspended. */
+/* Whether a majority of the voters has reported a stable leader since this node was fenced. A
+ * heartbeat would not be enough, because its sender may be an old leader that was only
+ * suspended. */
 static bool does_majority_serve(const struct node *node)
 {
     const struct raft_members *members = &configs_current(node)->members;
@@ -213,15 +239,21 @@ static void review_fence(struct node *node)
         node->split->superseded_at[0] = '\0';
         node->modes.abstains = false;
     } else if (does_majority_serve(node)) {
-        /* The newer cluster may still run, so this node abstains until its leader has lasted. */
+        /* The newer cluster may still be running. So this node stays out of elections until it has
+         * had a stable leader itself, which split_run checks. */
         end_fence(node, "a majority of the voters serves without it");
     }
 }
 
-/* A leader counts once it has lasted as long as an election may take: when a partition heals, the
- * election can finish just before the newer cluster answers.  It must also outlast that answer,
- * because a member takes a while to notice that its leader is dead.
- * This needs no timer: the health report wakes the loop every second. */
+/* After a newer copy of the cluster has answered, decides whether this node keeps serving or is
+ * fenced, which means that it stops voting and serving.
+ *
+ * The node keeps serving if its own cluster has a stable leader: one that has lasted for as long as
+ * an election may take. A younger leader proves nothing, because an election can finish just before
+ * the newer cluster answers, when a partition heals. The leader must also last that long after the
+ * newer cluster's first answer, because a member takes a while to notice that its leader is dead.
+ *
+ * This function needs no timer, because the status reports wake the event loop every second. */
 void split_run(struct node *node)
 {
     struct split *split = node->split;

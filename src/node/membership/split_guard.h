@@ -1,26 +1,32 @@
-/* split_guard.h - keeps an old cluster from serving next to the one that has superseded it.
+/* split_guard.h - keeps an old cluster from serving next to the cluster that has superseded it.
  *
- * `holdfast recover` and `restore` make a new cluster, and cannot reach the members of the old one.
- * If a majority of those returns, both clusters accept writes and grant the same locks.  So a node
- * that refuses another cluster's member names its own lineage (node_identity.h), and that member
- * decides:
+ * `holdfast recover` and `restore` create a new cluster, and cannot reach the members of the old
+ * one. If a majority of the old members returns, both clusters accept writes and grant the same
+ * locks.
  *
- *   what answers at a voter's configured address     this member
- *   an older or unrelated cluster                    ignores it
- *   a newer one, founded while this one has served   raises an alarm, and is never fenced: a drill
- *   a newer one, and this one's leader has lasted    raises an alarm, and votes as usual
- *   a newer one, and the leader is new or unknown    does not vote; as that leader, it is fenced
- *   a newer one, and an election is overdue          is fenced
+ * So when a node of the new cluster refuses an old member, it names its *lineage*: the original
+ * cluster of its data, and the time of the recovery (struct lineage). The old member then decides:
  *
- * Only answers on this node's own connections count, so a copy at another address has no effect.
- * A drill is recorded once the leader has outlasted the meeting.
+ *     what answers at a voter's configured address     what the old member does
+ *     an older or unrelated cluster                    ignores it
+ *     a newer cluster, and the old one has served      raises an alarm, but is never fenced,
+ *       since before that recovery                       because the recovery was a drill
+ *     a newer cluster, and the old one has a leader    raises an alarm, and votes as usual
+ *       that has lasted longer than an election
+ *     a newer cluster, and the old one's leader is     does not vote; if it is that leader itself,
+ *       new or unknown                                   it is fenced
+ *     a newer cluster, and an election is overdue      is fenced
+ *
+ * Only answers on connections that the old member has opened count, so a copy of the cluster at
+ * other addresses has no effect. A drill is recorded on disk once the leader has survived the newer
+ * cluster's first answer for as long as an election takes.
  *
  * A *fenced* node keeps running, but serves no clients, and exchanges only status reports with its
- * peers.  The fence is recorded, because the newer cluster may be unreachable at the next start.
- * It ends with `holdfast resume`, or when the other members contradict the answer that caused it:
+ * peers. The fence is recorded on disk, because the newer cluster may be unreachable at the next
+ * start. The fence ends with `holdfast resume`, or when the other members show that it was wrong:
  *
- *   - a member of this cluster answers at that address again; or
- *   - a majority of the voters, not counting this node, reports that it serves. */
+ *     - a member of this cluster answers again at the address where the newer cluster was; or
+ *     - a majority of the voters, not counting this node, reports a stable leader. */
 #ifndef NODE_MEMBERSHIP_SPLIT_GUARD_H
 #define NODE_MEMBERSHIP_SPLIT_GUARD_H
 
@@ -30,18 +36,25 @@
 #include <holdfast/node.h>
 #include <holdfast/raft.h>
 
-void split_start(struct node *node); /* restores a fence that an earlier run has recorded */
+/* If an earlier run was stopped from serving (fenced) by a newer cluster, this run starts out
+ * fenced too. */
+void split_start(struct node *node);
 void split_run(struct node *node);
 
-/* This node refuses a member of another cluster: adds the lineage to `why` (REFUSAL_MAX bytes). */
+/* Call when this node refuses a member of another cluster with the message `why` (REFUSAL_MAX
+ * bytes). If this cluster was recovered or restored, appends its origin and founding time to the
+ * message. The other member can then tell whether its cluster was superseded. */
 void split_refuse(struct node *node, const struct envelope *envelope, char *why);
-/* The node at the address of the peer `by` has refused this node. */
+/* Call when the node at the address of the peer `by` has refused this node with the message `why`.
+ * Checks whether the message comes from a newer copy of this cluster. */
 void split_on_refused(struct node *node, raft_id by, const char *why);
 
-/* For this node's reports: it has a leader, and has had one for longer than an election takes. */
+/* Whether this node has a leader, and has had one for longer than an election takes. The node's
+ * status reports pass this on to its peers. */
 bool split_has_lasting_leader(const struct node *node);
 
-/* The other cluster, while this node is fenced, is refused by it, or refuses it; else NULL. */
+/* Returns the other cluster if that cluster has recently refused this node or was refused by it, or
+ * if this node is fenced because of it. Otherwise returns NULL. */
 const struct other_cluster *split_other_cluster(const struct node *node);
 
 #endif

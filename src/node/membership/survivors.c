@@ -1,5 +1,6 @@
-/* survivors.c - decides whether this node is the survivor of an earlier cluster, and keeps the
- * reports of such survivors.  survivors.h explains the idea. */
+/* survivors.c - detects that a new cluster has formed at the addresses of this node's voters,
+ * without this node's data. This node is then a *survivor* of the earlier cluster. The file also
+ * keeps the reports that survivors send. survivors.h has an example. */
 #include "survivors.h"
 
 #include "../peers.h"
@@ -15,7 +16,8 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Allocated for the first report: most nodes never get one. */
+/* Reports about members of an earlier cluster whose voters' addresses a new cluster has taken over.
+ * Most nodes never get such a report, so the struct is allocated with the first one. */
 struct survivors {
     uint32_t n;
     struct survivor_report {
@@ -25,10 +27,11 @@ struct survivors {
     bool has_logged_alarm;
 };
 
-/* ---- is this node a survivor? */
+/* ---- has another cluster taken over the address of one of this node's voters? */
 
-/* Whether this node now dials this address to reach a voter, even if the voter has only advertised
- * the address.  That is enough for an alarm; a fence needs more (split_guard.c). */
+/* Whether this node currently connects to `raft_addr` to reach a voter, even if the voter has only
+ * claimed that address in a message. That is enough to raise an alarm. To stop this node from
+ * serving, split_guard.c requires an address from the log. */
 static bool is_current_address_of_voter(const struct node *node, const char *raft_addr)
 {
     for (const struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++)
@@ -37,8 +40,11 @@ static bool is_current_address_of_voter(const struct node *node, const char *raf
     return false;
 }
 
-/* Equal cluster ids prove nothing, because the first members' addresses determine the id.  But
- * within one cluster, a member's id never gets a second incarnation, and is never used again. */
+/* Whether `occupant`, the node that answers at a voter's address, is not a member of this cluster.
+ *
+ * An equal cluster id proves nothing, because the id is computed from the founding members'
+ * addresses. But within one cluster, a member id is never used with a second data directory
+ * (incarnation), and never returns after its removal. */
 static bool is_outsider(const struct node *node, const struct occupant *occupant)
 {
     raft_incarnation recorded = configs_incarnation(node, occupant->id);
@@ -47,15 +53,18 @@ static bool is_outsider(const struct node *node, const struct occupant *occupant
            statemachine_was_removed(node->sm, occupant->id);
 }
 
-/* A wiped or removed node is an outsider too, but not a rival: it has no leader, and stops when the
- * members refuse it.  A running cluster that `recover` or `restore` has given another id is left
- * to split_guard.c, which knows from the lineages which of the two is newer. */
+/* Whether the node that answers at a voter's address belongs to a second cluster that should be
+ * reported. A single wiped or removed node does not: it has no leader, and stops when the members
+ * refuse it. A running cluster that `recover` or `restore` has given a new id is not reported here
+ * either, because split_guard.c handles that case. */
 static bool belongs_to_rival_cluster(const struct node *node, const struct occupant *occupant)
 {
     if (!is_outsider(node, occupant))
         return false;
     if (occupant->bootstrapping)
-        return occupant->has_lineage; /* a restored cluster, which may be waiting for this node */
+        /* Report a cluster that is not running yet only if it was restored from a backup. It may be
+         * waiting for this node. */
+        return occupant->has_lineage;
     bool has_other_id = occupant->cluster != node->config.identity.cluster;
     return occupant->has_leader && !(has_other_id && occupant->has_lineage);
 }
@@ -96,7 +105,8 @@ static void log_alarm(const struct node *node, const struct survivor *survivor)
                   "raft_addr=%s see=\"holdfast doctor\"", survivor->raft_addr);
 }
 
-/* A cluster has at most MEMBERS_MAX survivors, so further reports are ignored. */
+/* The earlier cluster had at most MEMBERS_MAX members, so reports from further addresses are
+ * ignored. */
 void node_note_survivor(struct node *node, const struct survivor *survivor)
 {
     if (node->survivors == NULL)
@@ -116,9 +126,12 @@ void node_note_survivor(struct node *node, const struct survivor *survivor)
     }
 }
 
-/* A report ends as soon as a member of this cluster runs at the other side's address, so that
- * doctor does not repeat advice that has been followed.  A node that is still bootstrapping cannot
- * tell: it has recorded no incarnations, and so accepts the survivor as a member. */
+/* Whether a report about a second cluster should be dropped. A report expires unless it is
+ * repeated. It is dropped at once when a member of this cluster runs at the other cluster's
+ * address, so that `holdfast doctor` does not repeat advice that has been followed.
+ *
+ * A node that is still bootstrapping cannot use the second rule. It has not recorded the members'
+ * data directories yet, so it takes the other cluster's node for a member. */
 static bool is_obsolete(const struct node *node, const struct survivor_report *report)
 {
     const struct survivor *survivor = &report->survivor;
@@ -132,7 +145,8 @@ static bool is_obsolete(const struct node *node, const struct survivor_report *r
     return false;
 }
 
-/* This needs no timer: the health report wakes the loop every second. */
+/* This function needs no timer of its own, because the periodic status reports wake the event loop
+ * every second. */
 void survivors_run(struct node *node)
 {
     struct survivors *all = node->survivors;
