@@ -1,10 +1,12 @@
-/* defragmenter.c - replaces the files of log and state by copies without free pages, while the node
- * serves.
+/* defragmenter.c - replaces the log's file and the state's file by copies without free pages, while
+ * the node keeps serving. A defragmentation has these steps:
  *
- * First the state is swept and flushed, and the log drops all that the state then covers.  So the
- * copies have no compacted value.  The log goes first: its copy is small, and frees space for the
- * state's.  The state's copy is installed like a snapshot from the leader.  It has the same rows as
- * the old file, so the state machine and its write buffer continue on top of it. */
+ *   1. The state deletes its compacted versions, and is flushed to its file.  The log then drops
+ *      all entries that this file covers.  So neither copy will contain a compacted value.
+ *   2. The log is copied.  It goes first because its copy is small, and replacing the old file
+ *      frees disk space for the next step.
+ *   3. The state is copied, and the copy is installed like a snapshot from the leader.  The copy
+ *      has the same rows as the old file, so the state machine keeps its write buffer. */
 #include "defragmenter.h"
 
 #include "../op_list.h"
@@ -32,10 +34,15 @@
 #include <stdio.h>
 
 enum {
-    FOLLOWER_WAIT_MS = 5000, /* followers that still lag after this get a snapshot */
-    STALL_MS = 30 * 1000,    /* without a finished write, the defragmentation is given up */
-    /* The log takes no writes while it is copied.  So under load it is flushed and shortened again,
-     * until few entries are left. */
+    /* Log entries that a follower still needs are kept for this long. A follower that lags after
+     * that gets a snapshot. */
+    FOLLOWER_WAIT_MS = 5000,
+    /* A defragmentation fails if a lack of disk space has kept the state from being flushed for
+     * this long. */
+    STALL_MS = 30 * 1000,
+    /* The log takes no writes while it is copied, so it must be short. If more than FEW_ENTRIES
+     * have arrived meanwhile, the state is flushed and the log is shortened again, at most
+     * ROUNDS_MAX times in all. */
     FEW_ENTRIES = 1000,
     ROUNDS_MAX = 3,
 };
@@ -44,24 +51,36 @@ static const char INSTALL_ROW[] = "install";
 
 enum phase {
     IDLE,
+    /* Waits until the compacted versions are deleted and the state is flushed. */
     FLUSHING,
+    /* Waits until the log has dropped the entries that the flushed state covers. */
     DROPPING,
     REWRITING_LOG,
-    PAUSING, /* from here on node->modes.rewriting; waits for the flush that is under way */
+    /* Waits for a flush of the state that is still under way. From this phase on,
+     * node->modes.rewriting prevents new flushes. */
+    PAUSING,
     REWRITING_STATE,
+    /* The log records that the state's copy is to be installed, in case of a crash. */
     SAVING,
     INSTALLING,
 };
 
 struct defrag {
     enum phase phase;
-    struct op_list running, waiting; /* the ops of this run, and of the next */
+    /* The requests that the current defragmentation will complete, and the requests that wait for
+     * the next one. */
+    struct op_list running, waiting;
     struct defrag_op sizes;
-    raft_index index;   /* to be flushed, and dropped from the log */
-    uint64_t compacted; /* to be swept */
+    /* The state must be flushed up to this entry, and the log must drop the entries up to it. */
+    raft_index index;
+    /* The old versions that a compaction at this revision has dropped must be deleted before the
+     * state is copied. */
+    uint64_t compacted;
     unsigned round;
     uint64_t begun_ms, dropping_ms, copying_ms;
-    uint64_t writes, progress_ms; /* flushes and drops so far, and when that last changed */
+    /* `writes` counts the node's flushes of the state and compactions of the log. It last changed
+     * at `progress_ms`, which shows whether the preparation is stuck. */
+    uint64_t writes, progress_ms;
     struct snapshot_job job;
 };
 
@@ -144,7 +163,7 @@ static void fail_to_flush(struct node *node)
     finish(node, ERR_NO_SPACE, why);
 }
 
-/* ---- the log */
+/* ---- shortening and copying the log */
 
 static void begin_round(struct node *node)
 {
@@ -208,7 +227,7 @@ static void drop_entries(struct node *node, uint64_t now_ms)
     node->log->ops->rewrite(node->log, on_log_rewritten, node);
 }
 
-/* ---- the state */
+/* ---- installing the copy of the state */
 
 void defrag_job_done(struct node *node, const struct snapshot_job *job)
 {
@@ -241,7 +260,9 @@ void defrag_saved(struct node *node, const struct log_job *job)
 
 /* ---- work per loop iteration */
 
-/* In the phases that wait for other modules.  True: it has ended. */
+/* Ends the defragmentation if the node is stopping, has begun to fetch a snapshot, or cannot flush
+ * for lack of space. Returns true if it did so. Call only in the phases in which no copy is being
+ * made or installed. */
 static bool gives_up(struct node *node, uint64_t now_ms)
 {
     struct defrag *defrag = node->defrag;
@@ -249,7 +270,9 @@ static bool gives_up(struct node *node, uint64_t now_ms)
     if (writes != defrag->writes)
         defrag->progress_ms = now_ms;
     defrag->writes = writes;
-    if (!fetch_is_idle(node)) /* the fetch replaces the state; start again after it */
+    /* A snapshot from the leader will replace the state. The requests wait for another
+     * defragmentation after that. */
+    if (!fetch_is_idle(node))
         TAILQ_CONCAT(&defrag->waiting, &defrag->running, link);
     if (node->modes.stopping || TAILQ_EMPTY(&defrag->running))
         finish(node, ERR_SHUTTING_DOWN, NULL);
@@ -265,7 +288,9 @@ void defrag_run(struct node *node)
     if (!TAILQ_EMPTY(&defrag->waiting))
         serve_waiting(node);
     if (defrag->phase < REWRITING_STATE || defrag->job.total_bytes == 0)
-        defrag->copying_ms = now_ms; /* the rate leaves out the preparation */
+        /* The copying has not begun. Keep resetting its start time, so that the reported speed does
+         * not include the preparation. */
+        defrag->copying_ms = now_ms;
     if ((defrag->phase != FLUSHING && defrag->phase != DROPPING && defrag->phase != PAUSING) ||
         gives_up(node, now_ms))
         return;

@@ -1,4 +1,5 @@
-/* defragmenter.h - returns the free pages of log and state to the file system. */
+/* defragmenter.h - shrinks the log's file and the state's file (OP_DEFRAG). LMDB reuses free pages,
+ * but never returns them to the file system. So the node replaces each file by a packed copy. */
 #ifndef NODE_SNAPSHOT_DEFRAGMENTER_H
 #define NODE_SNAPSHOT_DEFRAGMENTER_H
 
@@ -10,12 +11,16 @@
 #include <holdfast/snapshot_store.h>
 
 void defrag_start(struct node *node);
-void defrag_fini(struct node *node); /* its op ends with ERR_SHUTTING_DOWN */
+void defrag_fini(struct node *node); /* Fails all pending requests with ERR_SHUTTING_DOWN. */
 void defrag_submit(struct node *node, struct op *op);
 void defrag_run(struct node *node);
-void defrag_job_done(struct node *node, const struct snapshot_job *job); /* REWRITE */
-void defrag_saved(struct node *node, const struct log_job *job); /* any finished write of the log */
+/* Call when the snapshot store has finished the SNAPSHOT_REWRITE job, which copies the state. */
+void defrag_job_done(struct node *node, const struct snapshot_job *job);
+/* Call for each finished write of the log. If that write has recorded the pending installation of
+ * the state's copy, the installation begins. */
+void defrag_saved(struct node *node, const struct log_job *job);
 bool defrag_is_running(const struct node *node);
-bool defrag_transfer(const struct node *node, struct node_transfer *out); /* false: none */
+/* Describes the progress of the defragmentation in `out`. Returns false if none is running. */
+bool defrag_transfer(const struct node *node, struct node_transfer *out);
 
 #endif

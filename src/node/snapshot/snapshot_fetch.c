@@ -1,21 +1,27 @@
-/* snapshot_fetch.c - a follower whose next entries the leader no longer has fetches the leader's
- * state.
+/* snapshot_fetch.c - fetches a snapshot of the leader's state, for a follower whose next entries
+ * are no longer in the leader's log.
  *
- * It opens a snapshot, pulls it chunk by chunk into the snapshot store, has it verified, and
- * reports it to the Raft core.  One fetch at a time; after any failure it restarts a little later,
- * and the store keeps the chunks already received of the same file (B54, B55).
+ * The follower asks the leader to open a snapshot, and requests it chunk by chunk. The snapshot
+ * store writes the chunks and verifies the whole. Only one fetch runs at a time. After any failure
+ * the fetch restarts a little later, and keeps the chunks that it already has of the same snapshot
+ * (known bugs B54 and B55 in docs/internals/TESTING.md).
  *
- * The order of the installation makes a crash harmless: the core agrees; one write of the log
- * erases what the snapshot covers and says that it is to be installed; when that is durable the
- * state store swaps; then the state machine is reopened.  From the first of these on nothing is
- * applied or flushed (node->modes.installing): what would be applied next is inside the snapshot.
- * The old state is read until the swap.  Data that the snapshot may lack is set aside.
+ * The installation has this order, so that a crash at any point is harmless:
  *
- * A stateless node (health/repair.c) follows no leader.  It asks its peers in turn.
+ *   1. The Raft core accepts the snapshot.  From now on nothing is applied or flushed
+ *      (node->modes.installing), because the snapshot already contains the next entries.
+ *   2. One write of the log erases the entries that the snapshot covers, and records that the
+ *      snapshot is to be installed.
+ *   3. When that write is on disk, the state store swaps the files.  Until then, reads use the old
+ *      state.  An old state with data that the snapshot may lack is kept in a separate folder.
+ *   4. The state machine is opened again.
  *
- * A node acknowledges an entry only while its state and its log together hold all entries up to it,
- * so every copy that a majority counts is enough to rebuild the data.  That is why a follower
- * without space for the snapshot stays behind, even if no delete can be committed without it. */
+ * A node that has lost its state (health/repair.c) follows no leader, and asks its peers in turn.
+ *
+ * A node acknowledges an entry only while its state and its log together hold all entries up to
+ * that one. So every copy that a majority counts is enough to rebuild the data. For that reason a
+ * follower without space for the snapshot stays behind, even if no delete can be committed without
+ * it. */
 #include "snapshot_fetch.h"
 
 #include "../health/member_health.h"
@@ -45,14 +51,22 @@
 #include <string.h>
 
 enum {
-    CHUNK_BYTES = 256 * 1024, /* asked for at a time, unless configured */
-    CHUNKS_AHEAD = 8,         /* chunks asked for and not yet stored */
-    /* in election timeouts: */
-    RETRY_TIMEOUTS = 4,       /* before a request is retried */
-    LOST_TIMEOUTS = 10,       /* without progress before the fetch restarts */
-    LEFT_TIMEOUTS = 4,        /* the same, if the sender is not the current leader */
-    UNWANTED_TIMEOUTS = 10,   /* the leader no longer says that a snapshot is needed */
-    BACKOFF_MAX_TIMEOUTS = 8, /* maximum of the exponential backoff after a failure */
+    /* The size of each requested chunk, unless the configuration sets another. */
+    CHUNK_BYTES = 256 * 1024,
+    CHUNKS_AHEAD = 8, /* At most this many chunks are requested but not yet stored. */
+    /* The next five durations are multiples of the election timeout (see the function
+     * `timeouts`). */
+    /* An unanswered request to the sender is repeated after this many timeouts. */
+    RETRY_TIMEOUTS = 4,
+    LOST_TIMEOUTS = 10, /* The fetch restarts after this many timeouts without progress. */
+    /* If the sender is no longer the leader, the fetch restarts after this many timeouts without
+     * progress. */
+    LEFT_TIMEOUTS = 4,
+    /* The snapshot counts as no longer needed if the leader has not said otherwise for this many
+     * timeouts. */
+    UNWANTED_TIMEOUTS = 10,
+    /* The exponential backoff after a failure grows to this many timeouts. */
+    BACKOFF_MAX_TIMEOUTS = 8,
     BACKOFF_MIN_MS = 50,
     LOG_EVERY_MS = 5000,
 };
@@ -60,37 +74,53 @@ enum {
 struct fetch {
     enum {
         IDLE,
-        OPENING,   /* waiting for the sender to offer a snapshot */
-        BEGINNING, /* the store checks how much it already has */
+        OPENING,   /* The node waits for the sender to offer a snapshot. */
+        BEGINNING, /* The snapshot store checks how much of this snapshot it already has. */
         READING,
         VERIFYING,
-        SAVING,     /* the log's write, so that a crash ends in the new state or the old one */
-        INSTALLING, /* the state store swaps */
+        /* The log records the pending installation, so that a crash leaves either the complete old
+         * state or the complete new one. */
+        SAVING,
+        INSTALLING, /* The state store replaces its file by the snapshot. */
     } phase;
     raft_id from;
-    uint32_t source_index; /* of the peer that a stateless node asks */
+    /* A node that has lost its state asks its peers in turn. This counter selects the peer to
+     * ask. */
+    uint32_t source_index;
     uint64_t request, file;
     struct snapshot_info info;
-    uint64_t asked_ms;            /* when the last request was sent */
-    uint64_t progress_ms;         /* when there was progress last */
-    uint64_t wanted_ms;           /* when the core last asked for a snapshot */
-    uint64_t backoff_ms, next_ms; /* after a failure: how long, until when */
+    uint64_t asked_ms;    /* When the last request was sent to the sender. */
+    uint64_t progress_ms; /* When the fetch last made progress. */
+    uint64_t wanted_ms;   /* When fetch_wanted last said that a snapshot is needed. */
+    /* After a failure, the length of the current backoff, and the time at which it ends. */
+    uint64_t backoff_ms, next_ms;
     uint64_t begun_ms, logged_ms;
-    uint64_t reading_ms, resumed_at; /* the time and the offset at which READING began */
-    char terms[TERM_TEXT_MAX];       /* the sender's term history */
-    bool sets_state_aside;           /* the store has a free folder for the current state */
+    /* When the phase READING began, and how many bytes were already stored by then. */
+    uint64_t reading_ms, resumed_at;
+    /* The sender's record of which term each part of its log has. It shows whether this node has
+     * entries that the snapshot lacks. */
+    char terms[TERM_TEXT_MAX];
+    /* True if this node's state has data that the snapshot may lack. The installation then keeps
+     * the old state in a separate folder. */
+    bool sets_state_aside;
     bool has_configuration;
     struct configuration configuration;
-    uint64_t stored;  /* bytes of the file written so far */
-    bool lacks_space; /* the last snapshot did not fit, so the next request has a size limit */
-    enum shortage shortage; /* why it did not fit */
-    struct chunk_slot {     /* the chunks that follow */
-        uint64_t asked_ms;  /* 0: not yet */
-        struct blob *bytes; /* NULL: not here yet */
+    uint64_t stored; /* How many bytes of the snapshot the store has written so far. */
+    /* True if the last snapshot did not fit on the disk. The next request then tells the sender how
+     * large a snapshot may be. */
+    bool lacks_space;
+    enum shortage shortage; /* If `lacks_space` is true, this says which resource ran out. */
+    /* chunks[0] is the chunk at the offset `stored`, and the other elements are the chunks after
+     * it. */
+    struct chunk_slot {
+        uint64_t asked_ms;  /* When the chunk was last requested, or 0 if it has not been. */
+        struct blob *bytes; /* The chunk's bytes, or NULL until they have arrived. */
     } chunks[CHUNKS_AHEAD];
     struct snapshot_job job;
     bool job_in_flight;
-    raft_ticket ticket; /* SAVING: of the log's write */
+    /* In the phase SAVING, the number of the log write that must reach the disk before the
+     * installation. */
+    raft_ticket ticket;
 };
 
 void fetch_start(struct node *node)
@@ -98,7 +128,9 @@ void fetch_start(struct node *node)
     node->fetch = memory_new(sizeof *node->fetch);
 }
 
-/* Includes one commit timeout, because the sender's reads queue behind its writes. */
+/* Returns the length of `n` election timeouts in milliseconds. One of them is the commit timeout,
+ * which allows for slow disks, because the sender's reads of the snapshot queue behind its
+ * writes. */
 static uint64_t timeouts(const struct node *node, uint32_t n)
 {
     return (n - 1) * raft_network_timeout(node->raft) + raft_commit_timeout(node->raft);
@@ -120,6 +152,8 @@ static bool is_needed_for_majority(const struct node *node)
            others <= configs_voters(configs_current(node)) / 2;
 }
 
+/* Sets node->modes.logs_only if this node is out of disk space, but the other voters are no
+ * majority without it. */
 static void check_need(struct node *node)
 {
     bool is_needed = node_is_out_of_space(node) && is_needed_for_majority(node);
@@ -163,7 +197,9 @@ static raft_id choose_sender(const struct node *node)
                                  : node->leader;
 }
 
-/* Only a snapshot after this index is of use. */
+/* Returns the highest index at which a snapshot would not help this node, so the sender must offer
+ * a later one. A node without a state needs a snapshot that reaches the start of its own log. A
+ * node that lacks the space to apply its log needs a snapshot that replaces the whole log. */
 static raft_index useless_up_to(const struct node *node)
 {
     if (node->modes.stateless)
@@ -184,8 +220,8 @@ static void send_open(struct node *node)
     const struct peer *peer = peers_find(node, fetch->from);
     frame.snapshot_open.damaged_checksum = peer != NULL ? peer->damaged_snapshot : 0;
     if (fetch->lacks_space)
-        frame.snapshot_open.max_size =
-            space_last_sample(node)->state.space.snapshot_bytes | 1; /* not 0 */
+        /* Setting the lowest bit keeps the size from being 0, which would mean "no limit". */
+        frame.snapshot_open.max_size = space_last_sample(node)->state.space.snapshot_bytes | 1;
     peers_send(node, fetch->from, LANE_CONTROL, false, &frame);
 }
 
@@ -205,7 +241,9 @@ void fetch_wanted(struct node *node)
     if (node->snapshots == NULL || node->leader == 0 || node->leader == node->config.identity.id)
         return;
     if (node_is_diverged(node) && configs_copies(configs_current(node)) == 2)
-        return; /* no majority shows that this state is the wrong one */
+        /* The data of the only two copies differs, and no majority shows that this node's copy is
+         * the wrong one. A snapshot must not overwrite it. */
+        return;
     fetch->wanted_ms = now;
     if (fetch->phase != IDLE || fetch->job_in_flight || now < fetch->next_ms ||
         !modes_can_begin_fetch(node))
@@ -217,7 +255,7 @@ void fetch_wanted(struct node *node)
     reopen(node);
 }
 
-/* ---- the store */
+/* ---- jobs for the snapshot store's thread */
 
 static void submit(struct node *node, struct snapshot_job job)
 {
@@ -263,7 +301,8 @@ static void request_chunk(struct node *node, uint64_t offset, uint64_t size)
     peers_send(node, fetch->from, LANE_BULK, true, &frame);
 }
 
-/* On a slow link a chunk waits behind the others.  It counts as lost only when nothing arrives. */
+/* Returns when to request a chunk again. On a slow link, a chunk waits behind the earlier chunks.
+ * So it counts as lost only if no other chunk has arrived for a while either. */
 static uint64_t retry_deadline(const struct node *node, const struct chunk_slot *slot)
 {
     return max_u64(slot->asked_ms, node->fetch->progress_ms) + timeouts(node, RETRY_TIMEOUTS);
@@ -285,7 +324,9 @@ static void request_chunks(struct node *node)
     }
 }
 
-/* The sender's state is durable, and holds every entry that this node has acknowledged. */
+/* Whether this node may delete its current state to make room for the snapshot. That is safe if the
+ * snapshot covers this node's whole log. The sender's state is then on disk with every entry that
+ * this node has acknowledged. */
 static bool is_state_dispensable(const struct node *node)
 {
     return !node->modes.stateless && !node->fetch->sets_state_aside &&
@@ -300,11 +341,15 @@ void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *fr
         return;
     uint64_t now = node_now(node);
     if (frame->snapshot_open_reply.file == 0) {
-        /* Adjust asked_ms so that the retry is due after `wait`. */
+        /* The sender has no snapshot yet, and names a delay. fetch_run repeats a request at the
+         * time `asked_ms + late`, so `asked_ms` is backdated to make that happen after the
+         * delay. */
         uint64_t late = timeouts(node, RETRY_TIMEOUTS);
         uint64_t wait = min_u64(frame->snapshot_open_reply.wait_ms, late);
         fetch->source_index += frame->snapshot_open_reply.wait_ms >= SNAPSHOT_RETRY_MS;
-        fetch->progress_ms = now + wait; /* the next sender gets a full timeout */
+        /* The timeout for progress begins only after the delay, so that the next request gets all
+         * of that time. */
+        fetch->progress_ms = now + wait;
         fetch->asked_ms = now - (late - wait);
         return;
     }
@@ -339,7 +384,9 @@ void fetch_on_chunk(struct node *node, raft_id from, const struct frame *frame)
     if (fetch->phase != READING || fetch->from != from || frame->snapshot_chunk.file != fetch->file)
         return;
     struct slice bytes = frame->snapshot_chunk.bytes;
-    if (bytes.size == 0) { /* the sender dropped the file or restarted */
+    /* An empty chunk means that the sender no longer has this snapshot, for example after a
+     * restart. */
+    if (bytes.size == 0) {
         reopen(node);
         return;
     }
@@ -356,9 +403,11 @@ void fetch_on_chunk(struct node *node, raft_id from, const struct frame *frame)
     store_next(node);
 }
 
-/* ---- completions */
+/* ---- jobs that the snapshot store has finished */
 
-/* The core accepts the snapshot unless it already has those entries. */
+/* Offers the verified snapshot to the Raft core, and returns true if it is to be installed. Returns
+ * false if this node has meanwhile got those entries from the log. Also returns false if the old
+ * state now turns out to need keeping, and the store has not prepared for that. */
 static bool core_accepts(struct node *node)
 {
     struct fetch *fetch = node->fetch;
@@ -476,7 +525,9 @@ static void offer_to_core(struct node *node)
     submit(node, (struct snapshot_job){ .type = SNAPSHOT_ABORT });
 }
 
-/* The part that was received would take the space of a whole state until the next transfer. */
+/* Deletes a partly received snapshot if this node has meanwhile caught up from the log. Otherwise
+ * that part, which can be as large as the whole state, would stay on the disk until the next
+ * fetch. */
 static void drop_if_outdated(struct node *node)
 {
     const struct fetch *fetch = node->fetch;
@@ -490,7 +541,8 @@ void fetch_done(struct node *node, struct snapshot_job *job)
     ASSERT(job == &fetch->job && fetch->job_in_flight);
     fetch->job_in_flight = false;
     node_wake(node);
-    /* It may have been given up while the store was busy with it. */
+    /* The fetch may have been abandoned or restarted while the store was working. So a job's result
+     * counts only if the fetch is still in the matching phase. */
     if (job->type == SNAPSHOT_BEGIN && fetch->phase == BEGINNING)
         on_begun(node, job);
     else if (job->type == SNAPSHOT_WRITE && fetch->phase == READING && job->offset == fetch->stored)
@@ -505,7 +557,8 @@ void fetch_done(struct node *node, struct snapshot_job *job)
 
 /* ---- work per loop iteration */
 
-/* Requests one byte periodically, so that the sender keeps the entries after the snapshot. */
+/* Requests one byte from time to time, to show the sender that this fetch is still alive. The
+ * sender then keeps the log entries that follow the snapshot. */
 static void send_keepalive(struct node *node, uint64_t now)
 {
     if (now >= node->fetch->asked_ms + timeouts(node, RETRY_TIMEOUTS))
@@ -528,7 +581,8 @@ static uint64_t progress_timeout_ms(const struct node *node)
     return timeouts(node, left ? LEFT_TIMEOUTS : LOST_TIMEOUTS);
 }
 
-/* When a stateless node begins its next attempt. */
+/* Returns when a node that has lost its state begins its next fetch, or UINT64_MAX if none is due.
+ * Such a node follows no leader, so it must start its fetches by itself. */
 static uint64_t next_attempt_ms(const struct node *node)
 {
     const struct fetch *fetch = node->fetch;
@@ -554,7 +608,8 @@ void fetch_run(struct node *node)
     }
     if ((fetch->phase != OPENING && fetch->phase != READING) || node->modes.stopping)
         return;
-    /* Part of a chunk, or of what was queued before it, is progress too. */
+    /* On a slow link, one chunk can take longer than the timeout. So any message from the sender
+     * that is partly received counts as progress. */
     if (fetch->phase == READING && peers_link_status(node, fetch->from).receiving) {
         fetch->progress_ms = now;
         send_keepalive(node, now);
@@ -652,5 +707,7 @@ raft_id fetch_sender(const struct node *node)
 
 void fetch_fini(struct node *node)
 {
-    clear_chunks(node->fetch); /* what a job holds was the store's to drop */
+    /* The bytes of a pending job are not freed here, because the snapshot store has released
+     * them. */
+    clear_chunks(node->fetch);
 }

@@ -1,4 +1,6 @@
-/* snapshot_fetch.h - when the leader no longer has the next entries. */
+/* snapshot_fetch.h - replaces this node's state by a snapshot from another node. That is needed
+ * when the leader's log no longer has this node's next entries, or when this node's state is
+ * damaged. */
 #ifndef NODE_SNAPSHOT_SNAPSHOT_FETCH_H
 #define NODE_SNAPSHOT_SNAPSHOT_FETCH_H
 
@@ -11,20 +13,30 @@
 
 void fetch_start(struct node *node);
 void fetch_fini(struct node *node);
-void fetch_wanted(struct node *node); /* on RAFT_FETCH, or if entries do not fit */
+/* Starts a fetch from the leader, unless one is running. Call this each time that the Raft core
+ * asks for a snapshot (RAFT_FETCH), or that the disk has no space to catch up from the log. A fetch
+ * that has not found a snapshot yet is abandoned when these calls stop. */
+void fetch_wanted(struct node *node);
 void fetch_run(struct node *node);
 uint64_t fetch_deadline(const struct node *node);
-void fetch_done(struct node *node, struct snapshot_job *job); /* BEGIN, WRITE, VERIFY, ABORT */
+/* Call when the snapshot store has finished a SNAPSHOT_BEGIN, SNAPSHOT_WRITE, SNAPSHOT_VERIFY or
+ * SNAPSHOT_ABORT job. */
+void fetch_done(struct node *node, struct snapshot_job *job);
 void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *frame);
 void fetch_on_chunk(struct node *node, raft_id from, const struct frame *frame);
 
-/* True, once: the state store is to install what was fetched. */
+/* Returns true once for each fetched snapshot, as soon as it is safe to install. The caller must
+ * then have the state store install it. */
 bool fetch_begins_install(struct node *node);
-void fetch_installed(struct node *node); /* after the install: reopens the state machine */
+/* Call when the state store has installed the snapshot. Replaces node->sm by a new state machine on
+ * the new state. */
+void fetch_installed(struct node *node);
 
 void fetch_status(const struct node *node, struct node_status *out);
-raft_id fetch_sender(const struct node *node); /* 0: nothing is being fetched */
+/* Returns the node from which a snapshot is being fetched, or 0 if no fetch is running. */
+raft_id fetch_sender(const struct node *node);
 bool fetch_is_idle(const struct node *node);
-bool fetch_transfer(const struct node *node, struct node_transfer *out); /* false: none */
+/* Describes the progress of the fetch in `out`. Returns false if no fetch is running. */
+bool fetch_transfer(const struct node *node, struct node_transfer *out);
 
 #endif

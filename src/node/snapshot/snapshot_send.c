@@ -1,10 +1,13 @@
-/* snapshot_send.c - creates snapshots of the state and sends them in chunks.
+/* snapshot_send.c - creates snapshots of the state, and sends them in chunks.
  *
- * A snapshot has receivers: followers and backups.  A follower needs a state that the leader's log
- * continues from; a backup needs all that was applied when it was asked for.  One snapshot can
- * serve several.  The snapshot store's thread does the work on files.  Transfers slow down
- * while they delay commits (transfer_pace.h), and a follower that is silent for too long loses its
- * slot.  A transfer is ended if it holds space that writes need. */
+ * A snapshot has *receivers*, which are followers and backups. A follower needs a snapshot from
+ * which the leader's log continues. A backup needs everything that was applied when it was
+ * requested. One snapshot can serve several receivers.
+ *
+ * Each receiver requests the chunks that it wants next. The snapshot store's thread reads them, so
+ * the event loop never waits for the file. Transfers slow down while they delay commits
+ * (transfer_pace.h). A transfer is ended if its receiver has been silent for too long, or if it
+ * holds disk space that writes need. */
 #include "snapshot_send.h"
 
 #include "../health/serving.h"
@@ -34,53 +37,90 @@
 #include <inttypes.h>
 
 enum {
-    BACKUP_FILES_MAX = 8, /* further backups share one of these, or wait and share the next */
-    FOLLOWERS_MAX = SNAPSHOT_FILES_MAX - BACKUP_FILES_MAX, /* at a time; others retry later */
-    RECEIVERS_MAX = FOLLOWERS_MAX + BACKUPS_MAX,           /* followers' slots come first */
-    FOLLOWER_CHUNKS_MAX = 16, /* outstanding per follower; more are ignored and must be retried */
+    /* Backups hold at most this many snapshots. A further backup shares one of those if it is
+     * recent enough, or else waits for a free slot. */
+    BACKUP_FILES_MAX = 8,
+    /* This many followers can fetch at a time. Further followers are asked to retry later. */
+    FOLLOWERS_MAX = SNAPSHOT_FILES_MAX - BACKUP_FILES_MAX,
+    /* The first FOLLOWERS_MAX elements of the array `receivers` are for followers, and the others
+     * are for backups. */
+    RECEIVERS_MAX = FOLLOWERS_MAX + BACKUPS_MAX,
+    /* A follower may have this many requests for chunks pending. Further requests are ignored, and
+     * the follower must repeat them. */
+    FOLLOWER_CHUNKS_MAX = 16,
     CHUNKS_MAX = FOLLOWERS_MAX * FOLLOWER_CHUNKS_MAX + 2 * BACKUPS_MAX,
-    BURST_US = 125 * 1000,         /* longest burst of the rate limit */
-    IDLE_TIMEOUTS = 20,            /* election timeouts without a request: the follower is gone */
-    STALL_MS = 30 * 1000,          /* without a read: a backup gives way to others, and to writes */
-    ABANDONED_MS = 60 * 60 * 1000, /* without a read: it ends in any case */
-    /* pause between snapshots for one follower, as a multiple of the last one's time */
+    /* After a pause, --snapshot-rate allows a burst of as many bytes as that rate permits in this
+     * time. */
+    BURST_US = 125 * 1000,
+    /* A follower that has requested nothing for this many election timeouts counts as gone. */
+    IDLE_TIMEOUTS = 20,
+    /* A backup whose client has read nothing for this long is *stalled*. It is ended if another
+     * backup needs its slot, or if writes need its disk space. */
+    STALL_MS = 30 * 1000,
+    /* A backup whose client has read nothing for this long is ended, even if nothing else needs its
+     * resources. */
+    ABANDONED_MS = 60 * 60 * 1000,
+    /* After creating a snapshot for a follower, the node waits this many times as long as the
+     * creation took, before it creates another for the same follower. */
     CREATE_PAUSE = 3,
 };
 
 struct snapshot {
     enum { FILE_NONE, FILE_CREATING, FILE_READY, FILE_DROPPING } state;
-    bool damaged; /* a follower found it corrupt or unusable: not offered again */
+    /* True if the snapshot is corrupt, unreadable or too old for the current configuration. It is
+     * then not offered to further receivers. */
+    bool damaged;
     uint64_t file, used_ms;
-    raft_id follower;           /* that it was created for; 0: a backup */
-    struct snapshot_info info;  /* CREATING: it will hold info.index, or more */
-    uint64_t swept;             /* it has nothing that a compaction at this revision has dropped */
-    struct blob *configuration; /* as of info.index; NULL: none is known */
-    struct snapshot_job job;    /* COPY or DROP */
+    raft_id follower; /* The follower for which the snapshot was created, or 0 for a backup. */
+    /* In the state FILE_CREATING, only info.index is set. The finished snapshot will have at least
+     * that index. */
+    struct snapshot_info info;
+    /* The snapshot contains none of the old versions that a compaction at this revision has
+     * dropped. */
+    uint64_t swept;
+    /* The encoded cluster configuration at info.index, or NULL if the state has none from the
+     * log. */
+    struct blob *configuration;
+    struct snapshot_job job; /* The store's job that creates or deletes this snapshot. */
     struct snapshot_space space;
 };
 
+/* A follower or a backup that is reading a snapshot, or waits for one. */
 struct receiver {
-    uint64_t number;  /* 0: free slot.  Never reused, so late chunks reach no other receiver */
-    raft_id follower; /* 0: it is a backup */
-    struct op *op;    /* a backup's, until it is completed */
-    struct snapshot *snapshot; /* NULL: a backup waiting for a flush or a snapshot slot */
-    bool opening;              /* waits for its snapshot */
+    /* Identifies this transfer, or is 0 if the slot is free. Numbers are never reused, so a chunk
+     * that is read late cannot go to the slot's next user. */
+    uint64_t number;
+    raft_id follower; /* The follower's id, or 0 if this receiver is a backup. */
+    struct op *op;    /* A backup's pending request to open or to read, or NULL. */
+    /* NULL while a backup waits for a flush of the state, or for a free slot to create its snapshot
+     * in. */
+    struct snapshot *snapshot;
+    bool opening; /* True until the receiver's snapshot is ready. */
     bool wait_logged;
-    raft_index applied; /* by the follower; or that must be in the backup */
-    uint64_t compacted; /* the compaction revision when the backup was asked for */
-    uint64_t max_size;  /* that the follower can store; 0: any */
+    /* A follower needs a snapshot beyond this log index. A backup needs a snapshot that includes
+     * this index. */
+    raft_index applied;
+    uint64_t compacted; /* For a backup, the compaction revision at the time of its request. */
+    uint64_t max_size;  /* The largest snapshot that the follower can store, or 0 for no limit. */
     uint64_t request, last_contact_ms, begun_ms;
-    bool has_entries; /* that the snapshot covers, from the start: it is repairing its state */
-    bool complete;    /* the last chunk was sent */
-    uint64_t read;    /* in bytes */
-    uint64_t reached; /* offset; beyond `read` if a follower has resumed */
+    /* True if the follower's log already reached the snapshot's index when the transfer began. Such
+     * a follower fetches the snapshot to repair its state. */
+    bool has_entries;
+    bool complete; /* True once the last chunk has been sent to the follower. */
+    uint64_t read; /* How many bytes were sent in this transfer. */
+    /* The end of the furthest chunk that was sent. This exceeds `read` if a follower has resumed an
+     * earlier transfer. */
+    uint64_t reached;
 };
 
-/* A chunk of a snapshot that a receiver has requested. */
+/* A request of a follower or a backup for one chunk of a snapshot. */
 struct chunk {
     enum { CHUNK_NONE, CHUNK_WAITING, CHUNK_READING } state;
-    struct receiver *receiver; /* if it still has... */
-    uint64_t number;           /* ...this number */
+    /* The slot of the follower or backup that has requested the chunk. */
+    struct receiver *receiver;
+    /* The value of receiver->number at the time of the request. If that value has changed, the
+     * transfer has ended, and the chunk is discarded. */
+    uint64_t number;
     uint64_t request;
     struct snapshot_job job;
 };
@@ -90,8 +130,12 @@ struct snapshot_sender {
     struct receiver receivers[RECEIVERS_MAX];
     struct chunk chunks[CHUNKS_MAX];
     uint32_t n_backups;
-    uint32_t first_chunk; /* the chunk that is looked at first */
-    uint64_t next_us;     /* when a follower's next chunk may be read; up to BURST_US in the past */
+    /* The position in `chunks` at which read_chunks begins. It rotates, so that a rate limit slows
+     * all receivers equally. */
+    uint32_t first_chunk;
+    /* The earliest time at which --snapshot-rate allows the next chunk for a follower. It may be up
+     * to BURST_US in the past. */
+    uint64_t next_us;
     struct transfer_pace pace;
     uint64_t check_ms;
 };
@@ -138,9 +182,9 @@ static void reply_gone(struct node *node, raft_id to, uint64_t request, uint64_t
     peers_send(node, to, LANE_BULK, false, &frame);
 }
 
-/* ---- receivers */
+/* ---- finding the slot of a follower or a backup */
 
-/* follower 0: a free slot. */
+/* Returns the slot of this follower, or NULL if it has none. Pass 0 to find a free slot. */
 static struct receiver *find_follower(struct snapshot_sender *s, raft_id follower)
 {
     for (int i = 0; i < FOLLOWERS_MAX; i++)
@@ -149,7 +193,8 @@ static struct receiver *find_follower(struct snapshot_sender *s, raft_id followe
     return NULL;
 }
 
-/* number 0: a free slot. */
+/* Returns the slot of the backup with this number, or NULL if there is none. Pass 0 to find a free
+ * slot. */
 static struct receiver *find_backup(struct snapshot_sender *s, uint64_t number)
 {
     for (int i = FOLLOWERS_MAX; i < RECEIVERS_MAX; i++)
@@ -194,7 +239,9 @@ static void end_backup(struct node *node, struct receiver *receiver, enum err er
     *receiver = (struct receiver){ 0 };
     node->sender->n_backups--;
     if (snapshot != NULL) {
-        snapshot->used_ms = 0; /* if a chunk is still being read, the next check drops it */
+        /* If a pending read of a chunk keeps the snapshot from being dropped now, this makes the
+         * next periodic check drop it. */
+        snapshot->used_ms = 0;
         drop_if_unused(node, snapshot);
     }
     if (op != NULL)
@@ -222,7 +269,7 @@ static bool has_entries(const struct node *node, const struct receiver *receiver
            progress.match >= receiver->snapshot->info.index;
 }
 
-/* Its snapshot is ready. */
+/* Tells the follower or the backup's client that its snapshot is ready to be read. */
 static void open_snapshot(struct node *node, struct receiver *receiver)
 {
     receiver->opening = false;
@@ -238,7 +285,9 @@ static void open_snapshot(struct node *node, struct receiver *receiver)
     answer_backup(node, receiver);
 }
 
-/* A follower runs the state machine's checks itself; the client of a backup may not. */
+/* Starts to create a snapshot for `follower`, or for a backup if `follower` is 0. Only a backup's
+ * rows are validated here. A follower validates them itself, but the client of a backup might
+ * not. */
 static void create_snapshot(struct node *node, struct snapshot *snapshot, raft_id follower)
 {
     *snapshot = (struct snapshot){ .state = FILE_CREATING,
@@ -258,7 +307,10 @@ static bool fits(const struct receiver *receiver, uint64_t size)
     return receiver->max_size == 0 || size <= receiver->max_size;
 }
 
-/* A follower can use a snapshot as long as the log continues from its index. */
+/* Whether an existing snapshot, or one that is being created, can serve this follower or backup. A
+ * backup needs a validated snapshot that is at least as recent as its request. A follower needs a
+ * snapshot that is ahead of its state, fits on its disk, and from whose index this node's log
+ * continues. */
 static bool is_usable_by(const struct node *node, const struct snapshot *snapshot,
                          const struct receiver *receiver)
 {
@@ -273,15 +325,18 @@ static bool is_usable_by(const struct node *node, const struct snapshot *snapsho
             snapshot->info.index > receiver->applied && fits(receiver, snapshot->info.space));
 }
 
-/* A snapshot from before this index is useless to a follower (take_configuration), and a new member
- * asks for one right after it was added. */
+/* Returns the log index of the latest committed configuration, or of the applied one during a
+ * change. A follower cannot use a snapshot from before that index, because the configuration to
+ * send with it is no longer known. That case is common, since a new member asks for a snapshot
+ * right after it was added. */
 static raft_index configuration_index(const struct node *node)
 {
     raft_index latest = configs_last_index(node);
     return latest <= node->commit ? latest : node->configs->at[0].index;
 }
 
-/* The state store holds what the receiver needs. */
+/* Whether the state's file is recent enough that a snapshot of it would serve this follower or
+ * backup. A snapshot lacks the changes that are still in the write buffer. */
 static bool is_flushed_for(const struct node *node, const struct receiver *receiver)
 {
     raft_index durable = statemachine_durable(node->sm);
@@ -303,7 +358,9 @@ static void give_way(struct node *node, struct receiver *backup)
                  "its client has stopped reading, and another is waiting");
 }
 
-/* Ends the backups of one snapshot, if all of them have stalled.  `taken`: files_of_backups. */
+/* Frees one snapshot for a waiting backup. The snapshot is chosen among those whose backup clients
+ * have all stopped reading, and those backups are ended. `taken` has bit i set if a backup uses
+ * s->files[i]. */
 static void free_stalled_snapshot(struct node *node, unsigned taken)
 {
     struct snapshot_sender *s = node->sender;
@@ -316,7 +373,8 @@ static void free_stalled_snapshot(struct node *node, unsigned taken)
             give_way(node, &s->receivers[i]);
 }
 
-/* A free slot, or that of a stalled backup, which ends.  NULL: there is neither. */
+/* Returns a free slot for a new backup. If all slots are in use, ends a backup whose client has
+ * stopped reading, and returns its slot. Returns NULL if there is no such backup either. */
 static struct receiver *take_backup_slot(struct node *node)
 {
     struct snapshot_sender *s = node->sender;
@@ -326,7 +384,7 @@ static struct receiver *take_backup_slot(struct node *node)
     return find_backup(s, 0);
 }
 
-/* One bit for each of s->files. */
+/* Returns a mask that has bit i set if some backup uses the snapshot s->files[i]. */
 static unsigned files_of_backups(const struct snapshot_sender *s)
 {
     unsigned files = 0;
@@ -336,7 +394,8 @@ static unsigned files_of_backups(const struct snapshot_sender *s)
     return files;
 }
 
-/* Picks a ready snapshot or one in progress, or starts a new one.  False: not possible now. */
+/* Assigns a snapshot to the follower or backup. Prefers a snapshot that is ready, then one that is
+ * being created, and otherwise starts a new one. Returns false if none of that is possible now. */
 static bool choose_snapshot(struct node *node, struct receiver *receiver)
 {
     struct snapshot *files = node->sender->files, *chosen = NULL, *slot = NULL;
@@ -359,7 +418,8 @@ static bool choose_snapshot(struct node *node, struct receiver *receiver)
         return false;
     }
     if (chosen == NULL) {
-        sender_drop_unused(node); /* frees a slot for the next request */
+        /* Dropping is asynchronous, so the slots that this frees help only the next attempt. */
+        sender_drop_unused(node);
         const struct peer *peer = peers_find(node, receiver->follower);
         bool paused = peer != NULL && node_now(node) < peer->next_snapshot_ms;
         if (slot == NULL || paused || !is_flushed_for(node, receiver) ||
@@ -386,7 +446,8 @@ void sender_on_open(struct node *node, raft_id from, const struct frame *frame)
     if (node->snapshots == NULL || serving_refusal(node, GATE_DATA) != OK)
         return;
     struct receiver *receiver = find_follower(s, from);
-    if (receiver != NULL && receiver->opening) { /* asks again while its snapshot is being made */
+    /* The follower has repeated its request while its snapshot is still being created. */
+    if (receiver != NULL && receiver->opening) {
         receiver->request = frame->request;
         reply_retry_later(node, from, frame->request, SNAPSHOT_CREATING_MS);
         return;
@@ -408,7 +469,9 @@ void sender_on_open(struct node *node, raft_id from, const struct frame *frame)
                                        .applied = frame->snapshot_open.applied,
                                        .max_size = frame->snapshot_open.max_size };
         if (choose_snapshot(node, receiver)) {
-            /* If it gave up on a slow disk, new reads would only queue behind the old ones. */
+            /* A follower may restart its fetch because this node's disk is slow. If it gets the
+             * same snapshot, keep the transfer's number, so that the pending reads of chunks stay
+             * valid. New reads would only queue behind them. */
             if (receiver->snapshot == before.snapshot)
                 receiver->number = before.number;
             return;
@@ -458,7 +521,9 @@ void sender_on_read(struct node *node, raft_id from, const struct frame *frame)
         if (chunk->state == CHUNK_NONE || chunk->number != receiver->number)
             continue;
         if (chunk->job.offset == offset)
-            return; /* reading it twice would only delay a slow disk further */
+            /* This chunk is already being read. Reading it twice would only add to the delay of a
+             * slow disk. */
+            return;
         n++;
     }
     struct chunk *chunk = free_chunk(s);
@@ -489,7 +554,7 @@ static void begin_backup(struct node *node, struct op *op)
 
 /* ---- chunks */
 
-/* --snapshot-rate does not apply to backups. */
+/* Whether --snapshot-rate limits this chunk. That flag applies to followers, but not to backups. */
 static bool is_capped(const struct node *node, const struct chunk *chunk)
 {
     return node->config.snapshot_rate > 0 && chunk->receiver->follower != 0;
@@ -500,7 +565,9 @@ static uint64_t chunk_due_us(const struct node *node, const struct chunk *chunk)
     return max_u64(node->sender->pace.next_us, is_capped(node, chunk) ? node->sender->next_us : 0);
 }
 
-/* Round-robin. */
+/* Passes the requested chunks to the snapshot store for reading, as far as the rate limits allow.
+ * When a limit is reached, the next call continues with the following chunk, so that the receivers
+ * take turns. */
 static void read_chunks(struct node *node)
 {
     struct snapshot_sender *s = node->sender;
@@ -509,7 +576,8 @@ static void read_chunks(struct node *node)
         struct chunk *chunk = &s->chunks[(first + i) % CHUNKS_MAX];
         if (chunk->state != CHUNK_WAITING || chunk_due_us(node, chunk) > now_us)
             continue;
-        if (chunk->receiver->number != chunk->number) { /* it is gone */
+        /* Discard the chunk if the transfer that requested it has ended. */
+        if (chunk->receiver->number != chunk->number) {
             chunk->state = CHUNK_NONE;
             continue;
         }
@@ -535,7 +603,8 @@ void sender_submit_backup(struct node *node, struct op *op)
     struct receiver *receiver = find_backup(node->sender, id);
     struct chunk *chunk = free_chunk(node->sender);
     if (op->type == OP_BACKUP_CLOSE) {
-        if (receiver != NULL) /* a read in flight ends with this error */
+        /* If a read of this backup is still pending, it fails with ERR_SHUTTING_DOWN. */
+        if (receiver != NULL)
             end_backup(node, receiver, ERR_SHUTTING_DOWN);
         node_complete(node, op, OK);
     } else if (receiver == NULL || chunk == NULL) {
@@ -581,7 +650,8 @@ static void on_read(struct node *node, struct chunk *chunk)
     struct receiver *receiver = chunk->receiver;
     struct blob *bytes = chunk->job.bytes;
     chunk->state = CHUNK_NONE;
-    if (receiver->number != chunk->number) { /* it is gone */
+    /* Discard the bytes if the transfer has ended while the chunk was being read. */
+    if (receiver->number != chunk->number) {
         blob_unref(bytes);
     } else if (receiver->follower == 0) {
         node->stats.backup_bytes += bytes != NULL ? bytes->size : 0;
@@ -598,9 +668,11 @@ static void on_read(struct node *node, struct chunk *chunk)
     }
 }
 
-/* ---- completions */
+/* ---- jobs that the snapshot store has finished */
 
-/* The configuration as of the snapshot's index.  False: it has changed since. */
+/* Stores with the snapshot the cluster configuration at its index, which a follower needs. The
+ * state machine knows only the latest applied configuration. So this returns false if a later entry
+ * has changed the configuration. */
 static bool take_configuration(struct node *node, struct snapshot *snapshot)
 {
     struct configuration configuration;
@@ -623,7 +695,8 @@ static void on_created(struct node *node, struct snapshot *snapshot)
     snapshot->used_ms = node_now(node);
     snapshot->damaged = err == OK && !take_configuration(node, snapshot);
     struct peer *peer = peers_find(node, snapshot->follower);
-    /* A follower that rejects every snapshot gets only a quarter of the disk's time. */
+    /* Pause before the next snapshot for this follower. Even a follower that rejects every snapshot
+     * then takes only a quarter of the disk's time. */
     if (peer != NULL && !snapshot->damaged)
         peer->next_snapshot_ms = node_now(node) + CREATE_PAUSE * took_ms;
     snapshot_space_on_created(node, &snapshot->space, &snapshot->job);
@@ -665,8 +738,9 @@ void sender_job_done(struct node *node, struct snapshot_job *job)
 
 /* ---- work per loop iteration */
 
-/* It has caught up, was removed (then it must not keep a slot for the whole timeout), or is
- * silent. */
+/* Whether a follower's transfer should end, so that its slot becomes free. That is so if the
+ * follower has been silent for too long, has caught up to the snapshot's index, or was removed from
+ * the cluster. */
 static bool is_gone(const struct node *node, const struct receiver *receiver, uint64_t now)
 {
     return now >= receiver->last_contact_ms + idle_ms(node) ||
@@ -792,7 +866,9 @@ void sender_fini(struct node *node)
 {
     for (int i = 0; i < SNAPSHOT_FILES_MAX; i++) {
         blob_unref(node->sender->files[i].configuration);
-        node->sender->files[i] = (struct snapshot){ 0 }; /* the store is already closed */
+        /* No SNAPSHOT_DROP job is needed or possible, because the snapshot store is already
+         * closed. */
+        node->sender->files[i] = (struct snapshot){ 0 };
     }
     sender_refuse_waiting(node);
 }

@@ -1,13 +1,17 @@
-/* transfer_pace.c - compares the commits of each interval with those before the transfer.  If they
- * take half as long again, the rate is halved.  Otherwise it grows by an eighth, and without
- * commits there is no limit. */
+/* transfer_pace.c - adapts the rate of snapshot transfers to their effect on commits.
+ *
+ * In each interval, the average duration of a commit is compared with the usual duration without a
+ * transfer. If commits take more than 1.5 times as long, the rate is halved. Otherwise the rate
+ * grows by an eighth. If there are no commits, the rate is unlimited. */
 #include "transfer_pace.h"
 
 #include "../moving_average.h"
 
 #include <holdfast/arithmetic.h>
 
-enum { GROWTH_PART = 8, BURST_US = 2000 }; /* the loop's timers count milliseconds */
+/* The event loop's timers have a resolution of a millisecond, so chunks are often read late. A
+ * transfer may make up for a delay of up to BURST_US. */
+enum { GROWTH_PART = 8, BURST_US = 2000 };
 
 void transfer_pace_update(struct transfer_pace *pace, uint64_t now_us, uint64_t commits,
                           uint64_t commits_us, bool is_transferring)

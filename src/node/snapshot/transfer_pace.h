@@ -1,4 +1,5 @@
-/* transfer_pace.h - slows down snapshots and backups while they delay commits. */
+/* transfer_pace.h - slows down the sending of snapshots and backups while it delays the node's
+ * commits. Both compete for the disk and the network. */
 #ifndef NODE_SNAPSHOT_TRANSFER_PACE_H
 #define NODE_SNAPSHOT_TRANSFER_PACE_H
 
@@ -7,21 +8,29 @@
 
 enum {
     PACE_INTERVAL_US = 100 * 1000,
-    PACE_RATE_MIN = 32 * 1024 * 1024, /* a transfer must end before the log outgrows it */
+    /* The rate never falls below this many bytes per second. A follower must finish its snapshot
+     * before the leader's log has dropped the entries that follow it. */
+    PACE_RATE_MIN = 32 * 1024 * 1024,
 };
 
-/* Starts zeroed. */
+/* Initialise this struct with zeros. */
 struct transfer_pace {
-    uint64_t rate;     /* bytes a second; 0: unlimited */
-    uint64_t next_us;  /* when the next chunk may be read */
-    uint64_t usual_us; /* the time of a commit without a transfer; 0: unknown */
-    uint64_t since_us, commits, commits_us; /* at the start of this interval */
-    uint64_t bytes;                         /* read in this interval */
+    uint64_t rate;    /* The current limit in bytes per second, or 0 for no limit. */
+    uint64_t next_us; /* The earliest time at which the next chunk may be read. */
+    /* The average duration of a commit while nothing is being transferred, or 0 if that is not
+     * known yet. */
+    uint64_t usual_us;
+    /* When the current interval of PACE_INTERVAL_US began, and the number and the total duration of
+     * all commits until then. */
+    uint64_t since_us, commits, commits_us;
+    uint64_t bytes; /* How many bytes of snapshots were read in the current interval. */
 };
 
-/* Takes the number and the total time of all commits so far. */
+/* Adjusts the rate, if the current interval has ended. `commits` and `commits_us` are the number
+ * and the total duration of all commits since the node started. */
 void transfer_pace_update(struct transfer_pace *pace, uint64_t now_us, uint64_t commits,
                           uint64_t commits_us, bool is_transferring);
+/* Counts a chunk of `bytes` that is being read now, and advances pace->next_us accordingly. */
 void transfer_pace_charge(struct transfer_pace *pace, uint64_t now_us, uint64_t bytes);
 
 #endif
