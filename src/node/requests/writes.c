@@ -1,10 +1,17 @@
 /* writes.c - proposes client writes on the leader, forwards them on a follower, and tracks their
  * outcome.
  *
- * A write completes when the entry at its index is applied.  If that entry has the write's term,
- * the write was applied; otherwise it never will be.  Until then its outcome is unknown, and a
- * timeout reports that (B48).  A write that was certainly not applied is retried until its
- * deadline. */
+ * On the leader, a write passes through these steps:
+ *
+ *   1. `admit` decodes the command, and checks that a majority has disk space for it.
+ *   2. The write waits for the next batch.  An expensive write waits in a queue of its own.
+ *   3. `propose` passes the batch to the Raft core, and notes each write's index and term.
+ *   4. The write completes when the entry at its index is applied.
+ *
+ * If that entry has the write's term, the write was applied. Otherwise it never will be, and it is
+ * retried until its deadline. Before the entry is applied, the write's outcome is unknown. A
+ * timeout must say so, and must not report a failure (known bug B48 in
+ * docs/internals/TESTING.md). */
 #include "writes.h"
 
 #include "../health/serving.h"
@@ -36,30 +43,50 @@
 #include <holdfast/statemachine.h>
 
 enum {
-    SMALL_BATCH_BYTES = 128 * 1024, /* up to here, a commit's time hardly grows with its size */
-    WORK_ADMISSION = 1024,          /* it may read from the state */
+    /* Up to this size, the duration of a commit hardly grows with the batch. So only a smaller
+     * batch waits for more writes. */
+    SMALL_BATCH_BYTES = 128 * 1024,
+    /* The processor time for checking one waiting write, in the units of node->work. The check may
+     * read from the state. */
+    WORK_ADMISSION = 1024,
 };
 
-/* The queues of writes that are neither proposed nor forwarded.  Expensive ones have their own. */
+/* The queues for writes that are neither proposed nor forwarded yet:
+ *
+ *     GATHERING      ordinary writes that are ready for the leader's next batch
+ *     NO_SPACE       writes that wait until a majority has disk space for them
+ *     NOT_ADMITTED   writes that the leader must still check, or that a follower must forward
+ *     KEEPALIVES     keepalives, which the leader answers without the log (leases.c)
+ *
+ * Expensive writes that are ready have their own queues, in `expensive`. */
 enum { GATHERING, NO_SPACE, NOT_ADMITTED, KEEPALIVES, QUEUES };
 
 struct writes {
     struct op_list queues[QUEUES];
     struct batching batching;
     bool waits_for_more;
-    uint64_t pending_charge; /* of the admitted writes */
-    uint64_t limits_ms;      /* no charge limit is proposed before this */
+    /* The disk space in bytes that is reserved for the writes that were admitted, but are not
+     * applied yet. */
+    uint64_t pending_charge;
+    /* The leader does not propose a new limit on disk usage (COMMAND_LIMITS) before this time. */
+    uint64_t limits_ms;
+    /* There is one element for each class of expensive writes (enum write_cost). */
     struct {
         struct fair_queue queue;
-        struct budget budget; /* they leave slowly, and must not fill the limit for all writes */
-        raft_index index;     /* of the last one that was proposed */
+        /* Limits the bytes in `queue`. Expensive writes leave the queue slowly, and would otherwise
+         * use up the node's limit for all writes. */
+        struct budget budget;
+        raft_index index; /* The log index of the last write that was proposed from `queue`. */
         uint64_t proposed_us;
         struct cost_pause pause;
     } expensive[NOT_EXPENSIVE];
-    struct op_list proposed;  /* by index; in this leadership or in an earlier one */
-    struct op_list forwarded; /* sent to the leader, not answered yet */
-    uint64_t give_up_ms;      /* on those that were sent to an earlier leader */
-    uint64_t hold_ms;         /* the leader is stopping: nothing is forwarded before this */
+    /* The writes that this node has proposed, in this term or an earlier one, sorted by index. */
+    struct op_list proposed;
+    struct op_list forwarded; /* The writes that were sent to a leader, and are not answered yet. */
+    /* At this time, writes that were forwarded to a previous leader end with an unknown outcome. */
+    uint64_t give_up_ms;
+    /* The leader has said that it is shutting down, so no write is forwarded before this time. */
+    uint64_t hold_ms;
 };
 
 void writes_start(struct node *node)
@@ -75,9 +102,11 @@ void writes_start(struct node *node)
     TAILQ_INIT(&w->forwarded);
 }
 
+/* Returns the size with which an expensive write counts against the limit of its queue. Small
+ * writes are rounded up, so that the limit on bytes also limits their number. */
 static uint32_t budgeted_bytes(const struct op *op)
 {
-    /* The largest command must fit in an empty budget. */
+    /* Cap the size, so that even the largest command is accepted into an empty queue. */
     uint64_t size = min_u64(op->write.command->size, BUDGET_BELOW(EXPENSIVE_WRITES_BYTES_MAX));
     return (uint32_t)max_u64(size, EXPENSIVE_WRITES_BYTES_MAX / EXPENSIVE_WRITES_MAX);
 }
@@ -97,7 +126,9 @@ static void done(struct node *node, struct op *op, enum err err, enum outcome ou
     node->n_writes--;
     node->writes_bytes -= op->write.command->size;
     release_charge(node, op);
-    /* Only the idempotency table knows what became of the earlier copy. */
+    /* This write was sent again after a change of leader, and the old leader may have applied the
+     * first copy. Only the state machine can tell, by the idempotency key. If it has not looked up
+     * that key, the outcome is unknown. */
     if (op->write.resent && (op->write.result == NULL || err == ERR_UNAUTHENTICATED)) {
         op->write.result = NULL;
         err = node->modes.stopping ? ERR_SHUTTING_DOWN : ERR_TIMEOUT;
@@ -133,7 +164,8 @@ static enum err check(const struct node *node, const struct op *op)
         return ERR_TOO_LARGE;
     bool at_limit =
         node->n_writes >= PROPOSALS_MAX || node->writes_bytes >= memory_budget(PROPOSALS_BYTES_MAX);
-    /* The queued writes may all be waiting for the next charge limit. */
+    /* COMMAND_LIMITS raises the limit on disk usage, and all queued writes may be waiting for that.
+     * So it is accepted even if the queues are full. */
     if (at_limit &&
         !(op->write.local_only && command_has_type(blob_slice(op->write.command), COMMAND_LIMITS)))
         return ERR_OVERLOADED;
@@ -159,15 +191,18 @@ static void enqueue(struct node *node, struct op *op)
     }
 }
 
-/* Every write passes here before it is proposed, also one that arrived under another leader.
- * Deletes overtake the writes that wait for space. */
+/* Checks a write on the leader, and queues it for a batch if a majority has disk space for it.
+ * Every write passes here before it is proposed, even one that has arrived under another leader. A
+ * new write queues behind those that already wait for space, unless it needs no space, like a
+ * delete. */
 static void admit(struct node *node, struct op *op, bool has_waited)
 {
     static struct kv_op steps[PROGRAM_OPS_MAX];
     struct writes *w = node->writes;
     struct command command;
     if (!command_decode_entry(blob_slice(op->write.command), steps, &command)) {
-        done(node, op, ERR_BAD_REQUEST, OUTCOME_NOT_APPLIED); /* no node could apply it */
+        /* No node could apply this command, so it must never enter the log. */
+        done(node, op, ERR_BAD_REQUEST, OUTCOME_NOT_APPLIED);
         return;
     }
     if (command.version > configs_current(node)->members.version) {
@@ -175,12 +210,16 @@ static void admit(struct node *node, struct op *op, bool has_waited)
         return;
     }
     bool permitted = statemachine_permits(node->sm, &command);
-    if (command.as != 0) /* an identity is one client, through whichever node it writes */
+    /* For fairness, all writes with the same token count as one client's, whichever node has
+     * forwarded them. */
+    if (command.as != 0)
         op->client = command.as;
     if (permitted && op->write.charge == 0)
         op->write.charge = statemachine_expected_charge(node->sm, &command);
     op->write.is_revert = command.n > 0 && command.ops[0].type == KV_REVERT;
-    /* A revert's reads are not counted, and a long program's allowance grows with its length. */
+    /* Most writes are first tried as ordinary ones, which may read only a little. That limit does
+     * not restrain a revert, whose reads are not counted, or a long transaction, whose allowance
+     * grows with its length. So these count as expensive from the start. */
     if (op->write.is_revert || command.n > BATCH_OPS_ORDINARY + 1)
         op->write.cost = EXPENSIVE_READS;
     bool is_next = has_waited || op->write.charge == 0 || TAILQ_EMPTY(&w->queues[NO_SPACE]);
@@ -190,7 +229,8 @@ static void admit(struct node *node, struct op *op, bool has_waited)
         TAILQ_INSERT_TAIL(&w->queues[NO_SPACE], op, link);
 }
 
-/* For a write that was admitted already.  It ends with `refusal` if no space can be found. */
+/* Moves an admitted write back to the queue of writes that wait for disk space, because it has
+ * turned out not to fit. If no space can be found, the write fails with `refusal`. */
 static void wait_for_space(struct node *node, struct op *op, uint64_t needed_bytes,
                            enum err refusal)
 {
@@ -201,13 +241,14 @@ static void wait_for_space(struct node *node, struct op *op, uint64_t needed_byt
     node_wake(node);
 }
 
-/* The log must not get these. */
+/* A keepalive travels to the leader like a write, but must never enter the log. */
 static bool is_keepalive(const struct op *op)
 {
     return command_has_type(blob_slice(op->write.command), COMMAND_KEEP_LEASE);
 }
 
-/* For a later iteration, which forwards or admits it. */
+/* Queues the write for the next call of writes_run, which forwards it on a follower, or checks it
+ * again on the leader. */
 static void defer(struct node *node, struct op *op)
 {
     struct op_list *queue = &node->writes->queues[is_keepalive(op) ? KEEPALIVES : NOT_ADMITTED];
@@ -274,8 +315,8 @@ static uint32_t take_batch(struct op_list *from, uint32_t max, struct op_list *b
     return n;
 }
 
-/* Inserts in index order.  Ops of an earlier leadership may have higher ones: their entries were
- * erased. */
+/* Inserts the write into a list that is sorted by log index. It usually goes last. But a write from
+ * an earlier term may have a higher index, if its entry was erased from the log. */
 static void insert_proposed(struct op_list *list, struct op *op)
 {
     struct op *before = TAILQ_LAST(list, op_list);
@@ -302,7 +343,9 @@ static void propose(struct node *node, struct op_list *from, enum write_cost cos
     if (!fits || core_step(node, &event, &(struct source){ .ops = &batch }) != RAFT_OK) {
         TAILQ_CONCAT(&batch, from, link);
         TAILQ_CONCAT(from, &batch, link);
-        if (!fits && !charge_limit_admits(node, TAILQ_FIRST(from), 0)) /* the log has lost space */
+        /* The log's file has less space than when the first write was admitted. If that write no
+         * longer qualifies, it must wait for space again. */
+        if (!fits && !charge_limit_admits(node, TAILQ_FIRST(from), 0))
             wait_for_space(node, op_list_pop(from), 0, ERR_NO_SPACE);
         return;
     }
@@ -338,8 +381,8 @@ static void propose_expensive(struct node *node, enum write_cost cost)
         fair_queue_add(&node->writes->expensive[cost].queue, op, FAIR_NEXT);
 }
 
-/* A forwarded command is never sent again, unless it has an idempotency key: if
- * there is no answer, its outcome is unknown. */
+/* Sends the write to the leader. If no answer comes, the write's outcome is unknown. It is then
+ * sent again only if it has an idempotency key, which keeps it from being applied twice. */
 static void forward(struct node *node, struct op *op)
 {
     op->write.forwarded = (struct forwarded){ node->leader, ++node->next_request };
@@ -378,7 +421,8 @@ static bool expensive_is_due(const struct node *node, enum write_cost cost)
     const struct op *next = fair_queue_peek(&w->expensive[cost].queue);
     if (next == NULL)
         return false;
-    /* Both kinds, or its pause would include the time of the other. */
+    /* Wait until the last expensive write of either class is applied. Otherwise the time of that
+     * write would count towards this one, and lengthen the pause that follows. */
     for (int i = 0; i < NOT_EXPENSIVE; i++)
         if (statemachine_applied(node->sm) < w->expensive[i].index)
             return false;
@@ -462,15 +506,20 @@ static void run_as_leader(struct node *node)
         admit(node, op_list_pop(waiting), false);
     admit_as_space_allows(node);
     if (node->modes.stopping) {
-        refuse_queue(node, NO_SPACE, ERR_SHUTTING_DOWN); /* it logs no more charge limits */
-        refuse_expensive(node, ERR_SHUTTING_DOWN);       /* they would delay the transfer */
+        /* A leader that is shutting down no longer raises the limit on disk usage, so writes would
+         * wait for space in vain. Expensive writes would delay the transfer of leadership. */
+        refuse_queue(node, NO_SPACE, ERR_SHUTTING_DOWN);
+        refuse_expensive(node, ERR_SHUTTING_DOWN);
     } else {
         propose_limits(node);
     }
-    /* Group commit: while the log writes, proposals gather, and the next batch takes them all. */
+    /* Group commit: while the log is busy, new writes gather, and the next batch takes them all.
+     * They also wait while the state's write buffer is full. */
     if (node->n_log_writes > 0 || flush_limit_work(node, 1) == 0)
         return;
-    /* Entries after a large delete would wait for it anyway, and linearizable reads for them. */
+    /* Propose nothing while a slow entry, such as a large delete, is not applied yet. Later entries
+     * would have to wait for it anyway. They would also raise the commit index, and so make
+     * linearizable reads wait too. */
     if (statemachine_applied(node->sm) < node->writes->expensive[EXPENSIVE_READS].index)
         return;
     if (expensive_is_due(node, EXPENSIVE_READS))
@@ -490,9 +539,13 @@ void writes_run(struct node *node)
         return;
     }
     const struct peer *leader = peers_find(node, node->leader);
+    /* Keep the writes here while the leader is unknown, down or stopping. The
+     * next leader will get them. */
     if (leader == NULL || leader->silent || node_now(node) < w->hold_ms)
-        return;                   /* its successor will be known soon */
-    if (configs_is_leaving(node)) /* the leader ignores it; soon it knows that it is removed */
+        return;
+    /* The leader ignores a node that is being removed. This node will soon learn of its removal,
+     * and then refuse the writes. */
+    if (configs_is_leaving(node))
         return;
     struct op_list batch = TAILQ_HEAD_INITIALIZER(batch);
     for (int i = 0; i < QUEUES; i++)
@@ -513,8 +566,8 @@ bool writes_are_proposed(const struct node *node)
 
 /* ---- completing writes */
 
-/* Retries in a later iteration, so that two nodes that disagree about the leader do not bounce a
- * write back and forth. */
+/* Retries a write that was certainly not applied. That happens in a later iteration, so that two
+ * nodes that disagree about the leader do not bounce the write back and forth. */
 static void retry(struct node *node, struct op *op)
 {
     if (refusal_of(node, op) != OK || op->write.local_only)
@@ -525,16 +578,21 @@ static void retry(struct node *node, struct op *op)
 
 static void complete_applied(struct node *node, struct op *op, const struct command_result *result)
 {
-    if (node_is_diverged(node)) { /* other nodes may have a different result */
+    /* This node's data may differ from the other members', so they may have got a different result
+     * for this write. */
+    if (node_is_diverged(node)) {
         done(node, op, ERR_STATE_DIFFERS, OUTCOME_UNKNOWN);
         return;
     }
     if (result->err == ERR_OVERLOADED)
         op->write.cost = result->cost;
-    if (result->err == ERR_OVERLOADED || result->needed_bytes > 0) { /* nothing was applied */
+    /* | result->needed_bytes > 0)| The entry has changed nothing, because it needed more processor
+     * time or more disk space than it was allowed. The write is proposed again, as an expensive
+     * write or with more space. */
+    if (result->err == ERR_OVERLOADED || result->needed_bytes > 0) {
         if (result->term != node->term)
             retry(node, op);
-        else if (result->needed_bytes > 0) /* the charge limit may grow */
+        else if (result->needed_bytes > 0)
             wait_for_space(node, op, result->needed_bytes, result->err);
         else
             defer(node, op);
@@ -551,8 +609,9 @@ static void complete_applied(struct node *node, struct op *op, const struct comm
     histogram_add(&node->stats.answer_us, node_now_us(node) - committed_us);
 }
 
-/* The entry at `index` had this term and result.  Result NULL: a snapshot took the place of all
- * entries up to there, and their results are not known here. */
+/* Completes or retries the writes that were proposed at `index` or before. The entry at `index` was
+ * applied with this `term` and `result`. `result` is NULL if a snapshot has replaced the entries up
+ * to `index`, in which case the writes' outcomes are unknown. */
 static void resolve_proposed(struct node *node, raft_index index, raft_term term,
                              const struct command_result *result)
 {
@@ -574,7 +633,9 @@ void writes_applied(struct node *node, const struct record *record,
 {
     struct writes *w = node->writes;
     resolve_proposed(node, record->index, record->term, result);
-    for (int i = 0; i < NOT_EXPENSIVE; i++) /* with the time that writing a large answer took */
+    /* The pause after an expensive write is computed only now, after the write was answered. So it
+     * also accounts for the time that formatting a large response took. */
+    for (int i = 0; i < NOT_EXPENSIVE; i++)
         if (w->expensive[i].index == record->index)
             cost_pause_begin(&w->expensive[i].pause, w->expensive[i].proposed_us,
                              node->committed_us, node_now_us(node));
@@ -587,7 +648,8 @@ void writes_on_snapshot(struct node *node, raft_index index)
 
 /* ---- replies from the leader */
 
-/* Takes the op with this request off the list; NULL: it has ended meanwhile. */
+/* Removes and returns the write that was forwarded to the node `to` with the id `request`. Returns
+ * NULL if that write has ended meanwhile. */
 static struct op *take_forwarded(struct node *node, raft_id to, uint64_t request)
 {
     struct op *op;
@@ -630,14 +692,17 @@ void writes_on_reply(struct node *node, raft_id from, const struct frame *frame)
             outcome = OUTCOME_UNKNOWN;
         }
     }
-    if (err != OK && outcome == OUTCOME_APPLIED) /* only a faulty leader says both */
+    /* Only a faulty leader reports an error for a write that it has applied. */
+    if (err != OK && outcome == OUTCOME_APPLIED)
         outcome = OUTCOME_UNKNOWN;
     done(node, op, err, outcome);
 }
 
-/* A write with an idempotency key is sent again to the next leader.  Its client sent it once, and
- * may acknowledge the key as soon as it has the answer.  So the first copy must not enter the log
- * after the second: a leader proposes a forwarded copy in the term that it names, or never. */
+/* Whether a queued write must be dropped after a change of leader. That is so if the write was
+ * meant for one term only, or if a follower has forwarded it with an idempotency key.
+ *
+ * That follower sends the write again to the new leader. Once the client has the answer, it may
+ * release the key. If this copy entered the log after that, the write would be applied twice. */
 static bool is_outdated(const struct node *node, const struct op *op)
 {
     return (op->write.only_term != 0 && op->write.only_term != node->term) ||
@@ -670,7 +735,6 @@ static void drop_outdated(struct node *node, struct op_list *queue)
     }
 }
 
-/* The old leader may still answer for a moment, but not later. */
 void writes_new_leader(struct node *node)
 {
     for (int i = 0; i < NOT_EXPENSIVE; i++) {
@@ -682,13 +746,15 @@ void writes_new_leader(struct node *node)
         drop_outdated(node, &node->writes->queues[i]);
     resend_repeatable(node);
     node->writes->hold_ms = 0;
+    /* The old leader may still answer forwarded writes, so wait a moment before giving them up. */
     node->writes->give_up_ms = node_now(node) + node->config.election_min_ms;
 }
 
 /* ---- timeouts */
 
-/* What has not been proposed or sent is certainly not applied; the outcome of the others is
- * unknown. */
+/* Fails the writes in `list` whose deadline has passed. Pass OUTCOME_NOT_APPLIED for writes that
+ * were neither proposed nor forwarded, which may also be cancelled. Pass OUTCOME_UNKNOWN for the
+ * others. */
 static void expire(struct node *node, struct op_list *list, uint64_t now_ms, enum outcome outcome)
 {
     struct op_list over;
@@ -698,7 +764,9 @@ static void expire(struct node *node, struct op_list *list, uint64_t now_ms, enu
     else if (outcome == OUTCOME_NOT_APPLIED && node->leader == 0)
         err = ERR_NO_LEADER;
     else if (outcome == OUTCOME_NOT_APPLIED && list != &node->writes->queues[NO_SPACE])
-        err = ERR_OVERLOADED; /* in NO_SPACE they have waited for the members, not their turn */
+        /* The write never got its turn, which means overload. A write in NO_SPACE has waited for
+         * the members' disks instead, and gets ERR_TIMEOUT. */
+        err = ERR_OVERLOADED;
     op_list_expire(list, now_ms, outcome == OUTCOME_NOT_APPLIED, &over);
     for (struct op *op; (op = op_list_pop(&over)) != NULL;)
         done(node, op, err, outcome);

@@ -1,4 +1,6 @@
-/* writes.h - client writes, which the leader gathers and proposes, and a follower forwards. */
+/* writes.h - serves client writes. The leader gathers them into batches and proposes them, and a
+ * follower forwards them to the leader. Each write ends as applied, as certainly not applied, or
+ * with an unknown outcome. */
 #ifndef NODE_REQUESTS_WRITES_H
 #define NODE_REQUESTS_WRITES_H
 
@@ -14,7 +16,8 @@
 
 #include <stdlib.h>
 
-/* For an op that the node itself has allocated; may serve as its `done`. */
+/* Frees a request that the node itself has allocated. This function can serve as the request's
+ * `done` callback. */
 static inline void internal_op_done(struct op *op)
 {
     op_clear(op);
@@ -23,25 +26,39 @@ static inline void internal_op_done(struct op *op)
 
 void writes_start(struct node *node);
 void writes_submit(struct node *node, struct op *op);
-/* A write of this node as the leader of this term, for which it vouches.  Takes the command.
- * `done` NULL: the outcome does not matter; else it must end with internal_op_done. */
+/* Submits a write that the leader makes on its own behalf, such as the expiry of a lease, and takes
+ * ownership of `command`. The write needs no permissions, and fails unless it is proposed in the
+ * current term. `done` may be NULL if the outcome does not matter. Otherwise `done` must free the
+ * request with internal_op_done. */
 void writes_submit_own(struct node *node, struct blob *command, uint64_t deadline_ms,
                        void (*done)(struct op *op), void *user);
-void writes_run(struct node *node); /* proposes what was gathered, or sends it to the leader */
-/* The next write with a COMMAND_KEEP_LEASE, or NULL.  The leader answers these without the log. */
+/* The leader proposes the next batch of writes, if one is due. A follower forwards its queued
+ * writes to the leader. */
+void writes_run(struct node *node);
+/* Removes and returns the oldest queued keepalive, or returns NULL if there is none. The leader
+ * answers keepalives without the log (leases.h). */
 struct op *writes_take_keepalive(struct node *node);
 uint64_t writes_deadline(const struct node *node);
-bool writes_are_proposed(const struct node *node);       /* nothing is left to propose */
-void writes_expire(struct node *node, uint64_t now_ms);  /* UINT64_MAX: ends all */
-void writes_refuse_all(struct node *node, enum err err); /* what was not proposed */
+/* Returns true if no ordinary write is waiting to be checked or proposed. */
+bool writes_are_proposed(const struct node *node);
+/* Fails the writes whose deadline has passed at `now_ms`. UINT64_MAX fails all writes. */
+void writes_expire(struct node *node, uint64_t now_ms);
+/* Fails all writes that are neither proposed nor forwarded yet with the error `err`. */
+void writes_refuse_all(struct node *node, enum err err);
 
+/* Call for each applied entry. Completes the write that this node has proposed at that index. */
 void writes_applied(struct node *node, const struct record *record,
                     const struct command_result *result);
-/* A snapshot has replaced all entries up to `index`: their results are not known here. */
+/* Call when a snapshot has replaced all entries up to `index`. The writes that were proposed there
+ * end with an unknown outcome, because a snapshot has no results. */
 void writes_on_snapshot(struct node *node, raft_index index);
-void writes_logged(struct node *node); /* node->durable has moved */
+/* Call when node->durable has advanced. Records for the statistics how long the proposed writes
+ * took to reach this node's disk. */
+void writes_logged(struct node *node);
 void writes_new_leader(struct node *node);
 
+/* Call if the forwarded write with the id `request` has certainly not been sent to the node `to`.
+ * The write is then retried. */
 void writes_on_unsent(struct node *node, raft_id to, uint64_t request);
 void writes_on_reply(struct node *node, raft_id from, const struct frame *frame);
 
