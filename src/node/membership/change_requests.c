@@ -85,7 +85,8 @@ static bool has_waited(struct node *node, struct op *op, uint64_t now_ms)
         op->change.index = raft_last_index(node->raft) + 1;
     }
     uint64_t until_ms = op->change.asked_ms + 2 * raft_commit_timeout(node->raft);
-    return now_ms >= min_u64(until_ms, op->change.asked_ms / 2 + op->deadline_ms / 2);
+    uint64_t halfway_ms = op->change.asked_ms / 2 + op->deadline_ms / 2;
+    return now_ms >= min_u64(until_ms, halfway_ms);
 }
 
 static void await_transfer(struct node *node, struct op *op, uint64_t now_ms)
@@ -143,12 +144,12 @@ static void begin_change(struct node *node, struct op *op, uint64_t now_ms)
 {
     static struct plan plan;
     const struct member_change *change = op->change.request;
-    bool over = has_waited(node, op, now_ms);
+    bool is_wait_over = has_waited(node, op, now_ms);
     bool awaits_answers = false;
     enum err err = change->type == MEMBER_FINALIZE
                        ? plan_finalize(node, &plan, op->change.asked_ms, &awaits_answers)
                        : plan_change(node, &plan, change);
-    if (awaits_answers && !over)
+    if (awaits_answers && !is_wait_over)
         return;
     /* The latest configuration is already as requested, but may not be applied yet. */
     if (err == OK && plan.satisfied) {
@@ -166,9 +167,9 @@ static void begin_change(struct node *node, struct op *op, uint64_t now_ms)
     /* Two errors may go away after a short wait. Missing voters may still answer. And a learner
      * that has just lost its disk and rejoins under a new id conflicts with its old self, until the
      * leader notices that the old learner is down. */
-    bool may_pass = (err == ERR_QUORUM_AT_RISK && !removes_last_voter) ||
-                    (err == ERR_MEMBER_EXISTS && plan_has_learner_at(node, change->raft_addr));
-    if (may_pass && !over) {
+    bool is_transient = (err == ERR_QUORUM_AT_RISK && !removes_last_voter) ||
+                        (err == ERR_MEMBER_EXISTS && plan_has_learner_at(node, change->raft_addr));
+    if (is_transient && !is_wait_over) {
         plan_request_proof(node, op->change.index);
         return;
     }
@@ -279,10 +280,11 @@ void change_new_leader(struct node *node)
 {
     struct op *op;
     TAILQ_FOREACH (op, &node->changes, link) {
-        bool lost =
-            (op->change.stage == CHANGE_FORWARDED && op->change.forwarded.leader != node->leader) ||
-            ((op->change.stage == CHANGE_PROPOSED || op->change.stage == CHANGE_ASKING) &&
-             node->role != RAFT_LEADER);
+        enum change_stage stage = op->change.stage;
+        bool went_to_old_leader =
+            stage == CHANGE_FORWARDED && op->change.forwarded.leader != node->leader;
+        bool was_begun_here = stage == CHANGE_PROPOSED || stage == CHANGE_ASKING;
+        bool lost = went_to_old_leader || (was_begun_here && node->role != RAFT_LEADER);
         bool any_other = op->change.request->type == MEMBER_LEAD && op->change.request->id == 0;
         if (!lost || node->leader == 0)
             continue;
@@ -320,9 +322,9 @@ void change_expire(struct node *node, uint64_t now_ms)
         if (op->deadline_ms > now_ms)
             continue;
         bool begun = op->change.stage != CHANGE_WAITING && op->change.stage != CHANGE_ASKING;
-        enum err err = node->modes.stopping ? ERR_SHUTTING_DOWN
-                       : begun              ? ERR_TIMEOUT
-                                            : ERR_NO_LEADER;
+        enum err err = begun ? ERR_TIMEOUT : ERR_NO_LEADER;
+        if (node->modes.stopping)
+            err = ERR_SHUTTING_DOWN;
         finish(node, op, err, begun ? OUTCOME_UNKNOWN : OUTCOME_NOT_APPLIED, "");
     }
 }

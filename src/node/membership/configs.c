@@ -41,7 +41,8 @@ uint32_t configs_voters(const struct configuration *configuration)
 {
     uint32_t voters = 0;
     for (uint32_t i = 0; i < configuration->members.n; i++)
-        voters += configuration->members.at[i].voter;
+        if (configuration->members.at[i].voter)
+            voters++;
     return voters;
 }
 
@@ -49,7 +50,8 @@ uint32_t configs_copies(const struct configuration *configuration)
 {
     uint32_t copies = 0;
     for (uint32_t i = 0; i < configuration->members.n; i++)
-        copies += configuration->members.at[i].voter && !configuration->members.at[i].witness;
+        if (configuration->members.at[i].voter && !configuration->members.at[i].witness)
+            copies++;
     return copies;
 }
 
@@ -99,7 +101,8 @@ bool configs_is_sole_voter(const struct node *node)
     const struct raft_members *members = &configs_current(node)->members;
     uint32_t voters = 0;
     for (uint32_t i = 0; i < members->n; i++)
-        voters += (members->at[i].voter || members->at[i].old_voter) && !members->at[i].witness;
+        if ((members->at[i].voter || members->at[i].old_voter) && !members->at[i].witness)
+            voters++;
     return voters == 1 && !node_is_witness(node) &&
            configs_is_voter(node, node->config.identity.id);
 }
@@ -138,7 +141,9 @@ static void add_member_peers(struct node *node, const struct configuration *conf
         if (id == node->config.identity.id)
             continue;
         struct peer *peer = peers_find(node, id);
-        if (peer == NULL && (peer = peers_add(node, id, configuration->raft_addr[i])) == NULL)
+        if (peer == NULL)
+            peer = peers_add(node, id, configuration->raft_addr[i]);
+        if (peer == NULL)
             continue;
         if (!peer->member && !peer->moved && peer->raft_addr[0] == '\0')
             peers_set_address(node, peer, configuration->raft_addr[i]);
@@ -153,11 +158,11 @@ static void add_member_peers(struct node *node, const struct configuration *conf
  * full. */
 static void update_peers(struct node *node)
 {
-    bool was[PEERS_MAX];
+    bool was_member[PEERS_MAX];
     raft_id ids[PEERS_MAX];
     uint32_t n = node->n_peers;
     for (uint32_t i = 0; i < n; i++) {
-        was[i] = node->peers[i].member;
+        was_member[i] = node->peers[i].member;
         ids[i] = node->peers[i].id;
         node->peers[i].member = false;
     }
@@ -170,7 +175,7 @@ static void update_peers(struct node *node)
     }
     for (uint32_t i = 0; i < n; i++) {
         struct peer *peer = peers_find(node, ids[i]);
-        if (was[i] && peer != NULL && !peer->member)
+        if (was_member[i] && peer != NULL && !peer->member)
             peer->last_ms = node_now(node);
     }
 }
@@ -293,11 +298,13 @@ static bool collect(void *arg, raft_index index, struct slice bytes)
     struct collection *collection = arg;
     struct record record = record_parse(index, bytes);
     struct configuration configuration;
-    if ((collection->unknown = record_unknown_part(&record)) != NULL)
+    collection->unknown = record_unknown_part(&record);
+    if (collection->unknown != NULL)
         return false;
     if (record.kind == RAFT_DATA && command_has_type(record.payload, COMMAND_ANNOUNCE)) {
         struct configs *configs = collection->node->configs;
-        struct blob **slot = &configs->announcements[configs->n_announcements++ % MEMBERS_MAX];
+        struct blob **slot = &configs->announcements[configs->n_announcements % MEMBERS_MAX];
+        configs->n_announcements++;
         blob_unref(*slot);
         *slot = blob_copy(record.payload);
     }
@@ -345,10 +352,12 @@ enum err configs_boot(struct node *node, raft_index first, raft_index last, char
         statemachine_bootstrap(node->sm, &base.configuration);
     }
     append(node, base.index, &base.configuration);
-    struct collection collection = { node, applied + 1 > first ? applied + 1 : first, 0, NULL };
+    struct collection collection = { .node = node, .next = max_u64(applied + 1, first) };
     enum err err = OK;
-    for (; err == OK && collection.unknown == NULL && collection.next <= last; collection.bytes = 0)
+    while (err == OK && collection.unknown == NULL && collection.next <= last) {
+        collection.bytes = 0;
         err = node->log->ops->read(node->log, collection.next, collect, &collection);
+    }
     if (collection.unknown != NULL) {
         snprintf(message, STORAGE_MESSAGE_MAX,
                  "log entry %" PRIu64 " has %s, and this program supports only cluster version %u; "

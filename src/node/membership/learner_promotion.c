@@ -79,13 +79,13 @@ void promotion_run(struct node *node)
     node->promotion->next_ms = now_ms + node->config.heartbeat_ms;
     if (!plan_can_propose(node))
         return;
-    bool any = false;
+    bool is_changed = false;
     plan_init(node, &plan);
     const struct raft_members *members = &configs_current(node)->members;
     for (uint32_t i = 0; i < members->n; i++)
-        if (!members->at[i].voter)
-            any = check_learner(node, i, &plan) || any;
-    if (!any || !has_quorum(node, &plan, now_ms) || plan_yields_first(node, &plan))
+        if (!members->at[i].voter && check_learner(node, i, &plan))
+            is_changed = true;
+    if (!is_changed || !has_quorum(node, &plan, now_ms) || plan_yields_first(node, &plan))
         return;
     if (plan_propose(node, &plan) == RAFT_OK)
         log_info("updating the membership", "voters=%u members=%u", configs_voters(&plan.to),

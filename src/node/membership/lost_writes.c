@@ -188,16 +188,19 @@ static void keep_receipt(struct peer *peer, const struct frame *frame)
 void lost_on_acknowledged(struct node *node, raft_id from, const struct frame *frame)
 {
     raft_term term = frame->acknowledged.term;
-    raft_index last = receipt_bound(node, term), index = frame->acknowledged.index;
+    raft_index last = receipt_bound(node, term);
+    raft_index index = frame->acknowledged.index;
     if (node->role == RAFT_LEADER && term == node->term) {
         keep_receipt(peers_find(node, from), frame);
         return;
     }
     /* A genuine receipt proves a loss if this node's log is shorter than the receipt says, or if
      * this node has not even reached the receipt's term. */
-    if (node->receipts->has_lost_writes || term < node->term ||
-        (term == node->term && last >= index) || !node->receipts->ready ||
-        frame->proof != proof(node, term, index))
+    bool is_beyond_log = term > node->term || (term == node->term && index > last);
+    if (!is_beyond_log || node->receipts->has_lost_writes)
+        return;
+    bool is_genuine = node->receipts->ready && frame->proof == proof(node, term, index);
+    if (!is_genuine)
         return;
     node->receipts->has_lost_writes = true;
     char text[META_TEXT_MAX];
@@ -213,7 +216,8 @@ void lost_saved(struct node *node, const struct log_job *job)
     const char *text = log_writer_saved_row(job, ROW);
     if (text != NULL)
         stop(node, text);
-    if ((text = log_writer_saved_row(job, DIRECTORY_KEY_ROW)) != NULL)
+    text = log_writer_saved_row(job, DIRECTORY_KEY_ROW);
+    if (text != NULL)
         node->receipts->ready =
             hex_decode(slice_text(text), node->receipts->key, DIRECTORY_KEY_SIZE);
 }

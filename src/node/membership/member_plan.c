@@ -44,7 +44,8 @@ static struct raft_progress progress_of(const struct node *node, raft_id id)
     return progress;
 }
 
-static bool counts(const struct node *node, raft_id id, enum health worst, raft_index proof)
+static bool counts_for_majority(const struct node *node, raft_id id, enum health worst,
+                                raft_index proof)
 {
     return health_of(node, id) <= worst && progress_of(node, id).match >= proof;
 }
@@ -60,7 +61,7 @@ static enum err check_majority(const struct node *node, struct plan *plan,
         enum health health = health_of(node, c->members.at[i].id);
         if (!c->members.at[i].voter)
             continue;
-        if (counts(node, c->members.at[i].id, worst, proof)) {
+        if (counts_for_majority(node, c->members.at[i].id, worst, proof)) {
             counted++;
         } else if (health >= named_health) {
             named = i;
@@ -111,8 +112,10 @@ enum err plan_check_quorum(struct node *node, struct plan *plan, raft_index proo
  * voter without that space could block all writes of the cluster. */
 bool plan_is_promotable(const struct node *node, raft_id id)
 {
-    return health_of(node, id) <= HEALTH_FULL && peers_find(node, id)->report.space.charge_limit >=
-                                                     statemachine_account(node->sm).durable.charged;
+    if (health_of(node, id) > HEALTH_FULL)
+        return false;
+    uint64_t needed_bytes = statemachine_account(node->sm).durable.charged;
+    return peers_find(node, id)->report.space.charge_limit >= needed_bytes;
 }
 
 /* ---- editing a configuration */
@@ -136,7 +139,8 @@ void plan_init(const struct node *node, struct plan *plan)
         if (from->members.at[i].leaving)
             continue;
         copy_member(out, out->members.n, from, i);
-        out->members.at[out->members.n++].old_voter = false;
+        out->members.at[out->members.n].old_voter = false;
+        out->members.n++;
     }
 }
 
@@ -158,7 +162,10 @@ void plan_remove(struct configuration *c, raft_id id)
  * on which of the two learners catches up first. */
 static void remove_replaced(struct configuration *c, raft_id old, raft_id successor)
 {
-    for (int slot; old != successor && (slot = configuration_slot(c, old)) >= 0;) {
+    while (old != successor) {
+        int slot = configuration_slot(c, old);
+        if (slot < 0)
+            break;
         raft_id next = c->replaces[slot];
         plan_remove(c, old);
         old = next;
@@ -189,8 +196,9 @@ enum err plan_promote(struct plan *plan, raft_id id)
 
 static raft_id new_member_id(struct node *node)
 {
+    node->next_request++;
     /* The next lines scramble this number with the splitmix64 hash function. */
-    uint64_t z = node->config.seed + ++node->next_request + node_now(node);
+    uint64_t z = node->config.seed + node->next_request + node_now(node);
     z = (z ^ (z >> 30)) * 0xbf58476d1ce4e5b9u;
     z = (z ^ (z >> 27)) * 0x94d049bb133111ebu;
     z ^= z >> 31;
@@ -439,7 +447,8 @@ enum err plan_finalize(struct node *node, struct plan *plan, uint64_t asked_ms,
         const char *name = at->name[0] != '\0' ? at->name : at->raft_addr;
         lowest = (uint16_t)min_u64(lowest, has_answered ? supported : 0);
         highest = (uint16_t)max_u64(highest, supported);
-        *awaits_answers |= !has_answered;
+        if (!has_answered)
+            *awaits_answers = true;
         if (has_answered)
             snprintf(text, sizeof text, "%s supports only %u", name, supported);
         else

@@ -227,7 +227,9 @@ enum verdict identity_check(struct node *node, const struct envelope *envelope, 
      * configurations" (thesis 4.1). Or the sender was removed and does not know it yet (known bug
      * B10 in docs/internals/TESTING.md). */
     struct peer *peer = peers_find(node, envelope->from);
-    if (peer == NULL && (peer = add_unknown_peer(node, envelope)) == NULL) {
+    if (peer == NULL)
+        peer = add_unknown_peer(node, envelope);
+    if (peer == NULL) {
         snprintf(why, REFUSAL_MAX, "node %016" PRIx64 " is not a member", envelope->from);
         return envelope->raft_addr == NULL ? VERDICT_REFUSED : VERDICT_LATER;
     }
@@ -238,8 +240,7 @@ enum verdict identity_check(struct node *node, const struct envelope *envelope, 
     if (has_other_incarnation(node, envelope)) {
         snprintf(why, REFUSAL_MAX,
                  "%s: the cluster knows the node at %s with another data directory; with an empty "
-                 "one it "
-                 "could vote twice",
+                 "one it could vote twice",
                  REPLACED, peer->raft_addr);
         if (peers_may_log(node, peer))
             log_recurring(LOG_LEVEL_ERROR,

@@ -66,13 +66,15 @@ static bool is_refused_by_majority(const struct node *node)
 {
     const struct configuration *current = configs_current(node);
     int self = configuration_slot(current, node->config.identity.id);
-    uint32_t voters = node->modes.stateless || (self >= 0 && current->members.at[self].voter);
+    bool is_voter = node->modes.stateless || (self >= 0 && current->members.at[self].voter);
+    uint32_t voters = is_voter ? 1 : 0;
     uint32_t refusing = 0;
     for (const struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++) {
         if (!counts_as_voter(node, peer))
             continue;
         voters++;
-        refusing += refuses(node, peer);
+        if (refuses(node, peer))
+            refusing++;
     }
     bool has_accepting_leader = node->leader != 0 && !refuses(node, peers_find(node, node->leader));
     return refusing > voters / 2 && !has_accepting_leader;
@@ -97,7 +99,8 @@ enum refusal_outcome refusals_take(struct node *node, raft_id by, const char **w
 {
     static const char removed_prefix[] = REFUSAL_REMOVED ": ";
     struct peer *peer = peers_find(node, by);
-    bool is_founder = refusals_is_lone_founder(node), is_empty = has_no_data(node);
+    bool is_founder = refusals_is_lone_founder(node);
+    bool is_empty = has_no_data(node);
     bool says_removed = begins_with(*why, removed_prefix);
     /* REFUSAL_KNOWN says that another cluster lists this node as a member. That is expected after
      * `holdfast recover` or `restore`. So it counts only if this node is empty or has founded a
@@ -108,8 +111,10 @@ enum refusal_outcome refusals_take(struct node *node, raft_id by, const char **w
         return REFUSAL_IGNORED;
     peer->refused_ms = node_now(node);
     if (is_empty || is_refused_by_majority(node)) {
-        *why += says_removed ? strlen(removed_prefix) : 0;
-        return says_removed ? REFUSAL_PROVES_REMOVAL : REFUSAL_PROVES_REPLACEMENT;
+        if (!says_removed)
+            return REFUSAL_PROVES_REPLACEMENT;
+        *why += strlen(removed_prefix);
+        return REFUSAL_PROVES_REMOVAL;
     }
     if (!is_founder)
         return REFUSAL_IGNORED;

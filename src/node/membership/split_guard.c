@@ -153,8 +153,9 @@ void split_on_refused(struct node *node, raft_id by, const char *why)
 static bool is_drill(const struct node *node)
 {
     const struct split *split = node->split;
-    return node->host.wall_ms(node->host.arg) - node_ms_ago(node, split->serving_ms) <
-           split->met.founded_ms;
+    uint64_t served_for_ms = excess(node_now(node), split->serving_ms);
+    uint64_t serving_since_wall_ms = node->host.wall_ms(node->host.arg) - served_for_ms;
+    return serving_since_wall_ms < split->met.founded_ms;
 }
 
 static void keep_serving(struct node *node)
@@ -227,7 +228,8 @@ static bool does_majority_serve(const struct node *node)
         const struct peer *peer = peers_find(node, members->at[i].id);
         bool is_recent = peer != NULL && peer->report_ms > node->split->fenced_ms &&
                          node_now(node) < peer->report_valid_until_ms;
-        serving += members->at[i].voter && is_recent && peer->report.has_lasting_leader;
+        if (members->at[i].voter && is_recent && peer->report.has_lasting_leader)
+            serving++;
     }
     return serving > configs_voters(configs_current(node)) / 2;
 }

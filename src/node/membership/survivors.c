@@ -153,8 +153,10 @@ void survivors_run(struct node *node)
     if (all == NULL)
         return;
     for (uint32_t i = all->n; i-- > 0;)
-        if (is_obsolete(node, &all->reports[i]))
-            all->reports[i] = all->reports[--all->n];
+        if (is_obsolete(node, &all->reports[i])) {
+            all->n--;
+            all->reports[i] = all->reports[all->n];
+        }
     if (all->has_logged_alarm && !survivors_raise_alarm(node)) {
         all->has_logged_alarm = false;
         log_info("the second cluster is no longer in contact with this node", "");

@@ -125,10 +125,11 @@ static enum err check_permissions(struct node *node, struct op *op)
         return OK;
     if (credential->kind == CREDENTIAL_UNCHECKED)
         return node->auth_enabled && needs_identity(op) ? ERR_UNAUTHENTICATED : OK;
-    if (credential->kind == CREDENTIAL_ROOT)
-        return node->host.is_root == NULL || node->host.is_root(node->host.arg, credential)
-                   ? OK
-                   : ERR_UNAUTHENTICATED;
+    if (credential->kind == CREDENTIAL_ROOT) {
+        bool is_valid =
+            node->host.is_root == NULL || node->host.is_root(node->host.arg, credential);
+        return is_valid ? OK : ERR_UNAUTHENTICATED;
+    }
     if (credential->sealed != NULL)
         unseal(node, credential);
     if (credential->kind == CREDENTIAL_NONE || credential->sealed != NULL ||
@@ -250,13 +251,15 @@ static enum access refuse(struct op *op, enum err err)
 /* Whether a denial by this node's state can be reported at once, without first catching up with the
  * leader. That is so if newer log entries cannot change the answer, as for a wrong root token. It
  * is also so for requests that never wait for the log, such as stale reads and backups. */
-static bool is_final(struct node *node, const struct op *op)
+static bool is_denial_final(struct node *node, const struct op *op)
 {
     bool reads = op_is_read(op);
     if (reads && op->read.consistency == CONSISTENCY_STALE)
         return op->read.min_revision <= statemachine_revision(node->sm);
-    return (op->credential.kind == CREDENTIAL_ROOT && !statemachine_is_importing(node->sm)) ||
-           !(reads || op_is_write(op) || op->type == OP_WATCH || op->type == OP_CHANGE);
+    if (op->credential.kind == CREDENTIAL_ROOT && !statemachine_is_importing(node->sm))
+        return true;
+    bool waits_for_log = reads || op_is_write(op) || op->type == OP_WATCH || op->type == OP_CHANGE;
+    return !waits_for_log;
 }
 
 enum access access_submit(struct node *node, struct op *op)
@@ -281,7 +284,7 @@ enum access access_submit(struct node *node, struct op *op)
     /* The cluster version may have been raised by an entry that this node has not applied yet. */
     if (err == ERR_NOT_FINALIZED)
         return ACCESS_LATER;
-    return is_final(node, op) ? refuse(op, err) : ACCESS_RECHECK;
+    return is_denial_final(node, op) ? refuse(op, err) : ACCESS_RECHECK;
 }
 
 bool access_admit(struct node *node, struct op *op)

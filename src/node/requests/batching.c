@@ -22,7 +22,8 @@ enum {
 
 void batching_arrived(struct batching *batching, uint64_t in_flight)
 {
-    batching->expected = max_u64(batching->expected, ++batching->arrived + in_flight);
+    batching->arrived++;
+    batching->expected = max_u64(batching->expected, batching->arrived + in_flight);
 }
 
 bool batching_wait(struct batching *batching, uint64_t commit_us, uint64_t now_us)
@@ -44,8 +45,9 @@ static int64_t gain_us(const struct batching *batching, uint64_t now_us)
 {
     if (batching->until_us == 0)
         return 0;
-    return now_us < batching->until_us ? (int64_t)(batching->until_us - now_us) / 2
-                                       : -(int64_t)(now_us - batching->since_us);
+    if (now_us < batching->until_us)
+        return (int64_t)(batching->until_us - now_us) / 2;
+    return -(int64_t)(now_us - batching->since_us);
 }
 
 void batching_proposed(struct batching *batching, uint64_t in_flight, uint64_t commit_us,
@@ -53,13 +55,15 @@ void batching_proposed(struct batching *batching, uint64_t in_flight, uint64_t c
 {
     uint64_t wait_us = min_u64(commit_us, WAIT_US_MAX);
     int64_t bound = (int64_t)(BALANCE_COMMITS * wait_us);
-    int64_t balance =
-        batching->balance_us + gain_us(batching, now_us) + (int64_t)(wait_us / RETRY_BATCHES);
+    int64_t retry_credit = (int64_t)(wait_us / RETRY_BATCHES);
+    int64_t balance = batching->balance_us + gain_us(batching, now_us) + retry_credit;
+    if (balance > bound)
+        balance = bound;
+    else if (balance < -bound)
+        balance = -bound;
     *batching = (struct batching){
         .expected = in_flight,
         .batch_us = now_us,
-        .balance_us = balance > bound    ? bound
-                      : balance < -bound ? -bound
-                                         : balance,
+        .balance_us = balance,
     };
 }

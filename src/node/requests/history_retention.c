@@ -37,8 +37,18 @@ enum {
      * state. */
     STEPS = 8,
     CHECK_MS = 20,
+    /* While disk space stays short, the leader drops CUT_GROWTH times as much history after each
+     * CUT_INTERVAL_MS. */
+    CUT_GROWTH = 4,
+    CUT_INTERVAL_MS = 8 * CHECK_MS,
     /* When disk space is short, the first compaction keeps the revisions of this last period. */
     SPARED_MS = 5000,
+    /* The nodes get this long to free space after that compaction, before newer revisions are
+     * dropped too. */
+    SPARED_WAIT_MS = SPARED_MS / 16,
+    /* Unless it is urgent, deleting old versions uses one part in this many of its processor
+     * time. */
+    RELAXED_SWEEP_PART = 8,
     WARN_MS = 60 * 1000,
     /* For this long after a lack of disk space has forced a compaction, the node's status reports
      * it. */
@@ -131,9 +141,10 @@ static uint64_t age_limit(struct node *node, uint64_t now_ms)
 static uint64_t spare_last_seconds(struct node *node, uint64_t revision, uint64_t now_ms)
 {
     struct retention *retention = node->retention;
-    uint64_t before_ms = excess(node->host.wall_ms(node->host.arg), SPARED_MS), old = 0;
+    uint64_t before_ms = excess(node->host.wall_ms(node->host.arg), SPARED_MS);
+    uint64_t old = 0;
     bool is_new = now_ms >= retention->spared_ms + SPARED_MS;
-    if (!is_new && now_ms >= retention->spared_ms + SPARED_MS / 16)
+    if (!is_new && now_ms >= retention->spared_ms + SPARED_WAIT_MS)
         return revision;
     node_damaged(node, statemachine_find_compaction(node->sm, UINT64_MAX, before_ms, &old));
     if (is_new && old <= statemachine_compacted(node->sm))
@@ -157,8 +168,9 @@ static uint64_t limit_for_writes(struct node *node, uint64_t history, uint64_t n
         retention->cut_bytes = 0;
         return UINT64_MAX;
     }
-    if (retention->cut_bytes == 0 || now_ms >= retention->cut_ms + STEPS * CHECK_MS) {
-        uint64_t larger = min_u64(retention->cut_bytes, INT64_MAX / STEPS) * STEPS / 2;
+    if (retention->cut_bytes == 0 || now_ms >= retention->cut_ms + CUT_INTERVAL_MS) {
+        uint64_t last_cut = min_u64(retention->cut_bytes, INT64_MAX / STEPS); /* Avoids overflow. */
+        uint64_t larger = last_cut * CUT_GROWTH;
         retention->cut_bytes = max_u64(larger, max_u64(lacking, history / STEPS));
         retention->cut_ms = now_ms;
         retention->limit_bytes = excess(history, retention->cut_bytes);
@@ -179,12 +191,14 @@ static uint64_t limit_for_copies(struct node *node, uint64_t history)
         *frozen = 0;
     else if (*frozen == 0)
         *frozen = history;
-    return *frozen > 0 && history - history / STEPS > *frozen ? *frozen : UINT64_MAX;
+    bool has_grown_by_a_step = history - history / STEPS > *frozen;
+    return *frozen > 0 && has_grown_by_a_step ? *frozen : UINT64_MAX;
 }
 
 static void compact(struct node *node, uint64_t now_ms)
 {
-    uint64_t history = statemachine_history_bytes(node->sm), wanted = node->config.history_bytes;
+    uint64_t history = statemachine_history_bytes(node->sm);
+    uint64_t wanted = node->config.history_bytes;
     uint64_t limit =
         min_u64(limit_for_writes(node, history, now_ms), limit_for_copies(node, history));
     uint64_t before_ms = age_limit(node, now_ms);
@@ -199,9 +213,10 @@ static void compact(struct node *node, uint64_t now_ms)
     node_damaged(node, err);
     /* The search keeps at least `wanted` bytes, so it finds nothing to drop if the oldest revision
      * is large. Space is short, so drop that one revision anyway. */
-    if (err == OK && is_short && revision == compacted)
-        revision =
-            min_u64((compacted > 0 ? compacted : 1) + 1, statemachine_applied_revision(node->sm));
+    if (err == OK && is_short && revision == compacted) {
+        uint64_t oldest = max_u64(compacted, 1);
+        revision = min_u64(oldest + 1, statemachine_applied_revision(node->sm));
+    }
     if (err != OK || revision <= compacted)
         return;
     if (is_short && wanted < node->config.history_bytes) {
@@ -262,6 +277,8 @@ static void begin_sweep_if_due(struct node *node, uint64_t now_ms)
     uint64_t held = min_u64(retention->held[0], retention->held[1]);
     bool cuts_off_a_read =
         now_ms < retention->active_until_ms && retention->active < node->demanded_sweep;
+    uint64_t state_gib = 1 + (space->state.used_bytes >> 30);
+    uint64_t delay_ms = is_worthwhile ? SWEEP_DELAY_MIN_MS : SWEEP_DELAY_MS * state_gib;
     retention->needs_space = free_bytes / 2 <= unswept;
     /* Writes would soon be refused for lack of space, so delete everything that is compacted, even
      * if reads still use it. */
@@ -273,8 +290,7 @@ static void begin_sweep_if_due(struct node *node, uint64_t now_ms)
         statemachine_begin_sweep(node->sm, held);
     else if (waited_ms >= HOLD_MAX_MS)
         statemachine_begin_sweep(node->sm, retention->target);
-    else if (waited_ms >= (is_worthwhile ? SWEEP_DELAY_MIN_MS
-                                         : SWEEP_DELAY_MS * (1 + (space->state.used_bytes >> 30))))
+    else if (waited_ms >= delay_ms)
         statemachine_begin_sweep(node->sm, min_u64(retention->target, held));
 }
 
@@ -292,7 +308,7 @@ static bool is_sweep_urgent(const struct node *node)
 static void sweep(struct node *node)
 {
     bool is_urgent = is_sweep_urgent(node);
-    uint64_t wanted = is_urgent ? node->work : node->work / 8;
+    uint64_t wanted = is_urgent ? node->work : node->work / RELAXED_SWEEP_PART;
     uint64_t work = flush_limit_sweep(node, space_limit_work(node, wanted, 0));
     if (work == 0 || (!is_urgent && statemachine_sealed(node->sm)))
         return;

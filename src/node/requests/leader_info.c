@@ -45,11 +45,16 @@ struct graph {
     unsigned reaches[MEMBERS_MAX];
 };
 
+static bool contains(unsigned set, uint32_t member)
+{
+    return (set & 1u << member) != 0;
+}
+
 static bool is_majority(const struct graph *graph, unsigned set)
 {
     uint64_t is_missing[MEMBERS_MAX];
     for (uint32_t i = 0; i < graph->n; i++)
-        is_missing[i] = !(set >> i & 1);
+        is_missing[i] = !contains(set, i);
     return raft_majority_bound(graph->raft, is_missing) == 0;
 }
 
@@ -63,7 +68,7 @@ static bool can_elect(const struct graph *graph, unsigned alive)
     for (unsigned before = 0; alive != before;) {
         before = alive;
         for (uint32_t i = 0; i < graph->n; i++)
-            if (!(graph->witnesses >> i & 1) && !is_majority(graph, graph->reaches[i] & alive))
+            if (!contains(graph->witnesses, i) && !is_majority(graph, graph->reaches[i] & alive))
                 alive &= ~(1u << i);
     }
     return (alive & ~graph->witnesses) != 0;
@@ -76,7 +81,7 @@ static bool serves(const struct graph *graph, unsigned alive)
     return alive & graph->leader ? is_majority(graph, alive) : can_elect(graph, alive);
 }
 
-static bool has_answer(const struct node *node, raft_id from, raft_id to)
+static bool has_round_trip(const struct node *node, raft_id from, raft_id to)
 {
     const struct peer *peer = peers_find(node, from);
     return peer == NULL || measured_round_trip_us(&peer->report.measured, to) > 0;
@@ -88,8 +93,8 @@ static bool has_answer(const struct node *node, raft_id from, raft_id to)
  * counts as unhealthy. */
 static bool is_linked(const struct node *node, raft_id a, raft_id b)
 {
-    return a == b ||
-           ((has_answer(node, a, b) || has_answer(node, b, a)) && !blocked_between(node, a, b));
+    return a == b || ((has_round_trip(node, a, b) || has_round_trip(node, b, a)) &&
+                      !blocked_between(node, a, b));
 }
 
 /* Returns the set of voters that are healthy enough to count towards a majority, and marks the
@@ -107,7 +112,8 @@ static unsigned find_sound_voters(const struct node *node, struct leader_view *v
     for (uint32_t i = 0; i < view->n; i++) {
         bool votes = members->at[i].voter || members->at[i].old_voter;
         view->members[i].is_weak = votes && view->members[i].health > worst;
-        sound |= (unsigned)(votes && !view->members[i].is_weak) << i;
+        if (votes && !view->members[i].is_weak)
+            sound |= 1u << i;
     }
     return sound;
 }
@@ -121,14 +127,17 @@ static void judge_tolerance(const struct node *node, struct leader_view *view)
     unsigned sound = find_sound_voters(node, view);
     for (uint32_t i = 0; i < view->n; i++) {
         raft_id id = members->at[i].id;
-        graph.leader |= (unsigned)(id == node->config.identity.id) << i;
-        graph.witnesses |= (unsigned)members->at[i].witness << i;
+        if (id == node->config.identity.id)
+            graph.leader |= 1u << i;
+        if (members->at[i].witness)
+            graph.witnesses |= 1u << i;
         for (uint32_t j = 0; j < view->n; j++)
-            graph.reaches[i] |= (unsigned)is_linked(node, id, members->at[j].id) << j;
-        view->members[i].cut = (uint16_t)(sound >> i & 1 ? sound & ~graph.reaches[i] : 0);
+            if (is_linked(node, id, members->at[j].id))
+                graph.reaches[i] |= 1u << j;
+        view->members[i].cut = (uint16_t)(contains(sound, i) ? sound & ~graph.reaches[i] : 0);
     }
     for (uint32_t i = 0; i < view->n; i++)
-        view->members[i].is_needed = (sound >> i & 1) && !serves(&graph, sound & ~(1u << i));
+        view->members[i].is_needed = contains(sound, i) && !serves(&graph, sound & ~(1u << i));
     /* `fatal` becomes the smallest number of failed voters that stops the cluster. The loop visits
      * every non-empty subset of `sound`. */
     int fatal = serves(&graph, sound) ? VOTERS_MAX / 2 + 1 : 1;

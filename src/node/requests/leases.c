@@ -116,8 +116,10 @@ static bool lease_clock_run(struct node *node)
     if (statemachine_applied_term(node->sm) != node->term)
         return false;
     if (clock->term != node->term)
-        *clock = (struct lease_clock){ node->term, statemachine_lease_clock(node->sm),
-                                       node->led_since_ms, true };
+        *clock = (struct lease_clock){ .term = node->term,
+                                       .inherited_ms = statemachine_lease_clock(node->sm),
+                                       .counted_ms = node->led_since_ms,
+                                       .has_inherited = true };
     uint64_t deadline_ms = lease_clock_deadline(node);
     if (deadline_ms == UINT64_MAX) {
         clock->has_inherited = false;
@@ -278,10 +280,9 @@ bool leases_confirmed(struct node *node, struct op *op)
         return true;
     }
     op->write.confirming_term = 0;
-    op->err = command_decode(blob_slice(op->write.command), NULL, &command) != OK ||
-                      command.type != COMMAND_KEEP_LEASE
-                  ? ERR_BAD_REQUEST
-                  : renew(node, &command, &renewed);
+    bool is_valid = command_decode(blob_slice(op->write.command), NULL, &command) == OK &&
+                    command.type == COMMAND_KEEP_LEASE;
+    op->err = is_valid ? renew(node, &command, &renewed) : ERR_BAD_REQUEST;
     if (op->err == OK && !command.readonly && log_renewal(node, op, command.lease.id))
         return true;
     if (op->err == OK) {
@@ -295,6 +296,8 @@ bool leases_confirmed(struct node *node, struct op *op)
 /* ---- expiry: the leader proposes the revocation of expired leases */
 
 enum {
+    /* The processor time, in the units of node->work, to recompute the deadline of one lease, and
+     * to propose the end of one lease. */
     WORK_CHECK = 8,
     WORK_EXPIRY = 128,
     /* If applying one entry takes this long, no lease expires for as long again afterwards, but for
@@ -335,7 +338,8 @@ static void propose_expiry(struct node *node, struct lease *lease, uint64_t now_
 {
     struct lease_info info = lease->info;
     info.granted = lease_grant_index(lease);
-    node->stats.leases_expired += lease->ending != node->term;
+    if (lease->ending != node->term)
+        node->stats.leases_expired++;
     lease->ending = node->term;
     statemachine_lease_due(node->sm, lease, node->term, now_ms + node_retry_ms(node));
     writes_submit_own(node, command_encode_expiry(&info), now_ms + node_retry_ms(node), NULL, NULL);

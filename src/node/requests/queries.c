@@ -110,7 +110,8 @@ static bool get(struct node *node, struct op *op, uint64_t *work, enum err *err)
     uint64_t work_before = statemachine_rows_work(node->sm);
     if (reads_past && !may_look_up_past(node, work))
         return false;
-    if (work == NULL && node->state->waited_us - node->state_waited_us > ITERATION_WAIT_US_MAX)
+    uint64_t iteration_waited_us = node->state->waited_us - node->state_waited_us;
+    if (work == NULL && iteration_waited_us > ITERATION_WAIT_US_MAX)
         return false;
     node->state->no_wait = work == NULL && op->read.page_waits < PAGE_WAITS_MAX;
     *err = statemachine_get(node->sm, op->read.view, get->key,
@@ -165,8 +166,13 @@ static bool read_keys(struct node *node, struct op *op, uint64_t *work, enum err
 {
     if (!choose_view(node, &op->read, work, err))
         return false;
-    bool done = *err != OK || (op->type == OP_GET ? get(node, op, work, err)
-                                                  : work != NULL && list(node, op, work, err));
+    bool done;
+    if (*err != OK)
+        done = true;
+    else if (op->type == OP_GET)
+        done = get(node, op, work, err);
+    else
+        done = work != NULL && list(node, op, work, err);
     if (*err == ERR_COMPACTED)
         set_seen(&op->read, statemachine_oldest(node->sm));
     else if (op->read.resumed || (!done && work != NULL))
@@ -256,7 +262,8 @@ static enum err authorize_listing(struct node *node, const struct lease *lease, 
 static bool list_leases(struct node *node, struct op *op, uint64_t *share, enum err *err)
 {
     struct lease_list_op *page = &op->leases;
-    uint64_t token = reads_all_keys(node, op) ? 0 : token_of(op), work = WORK_SLICE;
+    uint64_t token = reads_all_keys(node, op) ? 0 : token_of(op);
+    uint64_t work = WORK_SLICE;
     const struct lease *lease;
     page->at = memory_new_array(page->limit, sizeof *page->at);
     while (*err == OK && (lease = statemachine_next_lease(node->sm, page->after)) != NULL) {

@@ -205,8 +205,10 @@ static void queue_large(struct node *node, struct op *op)
     enum fair_place place = FAIR_LAST;
     if (fair_queue_is_empty(&r->large) && op->read.stage != READ_LARGE)
         node_wake(node);
-    if (has_large_result(op))
-        place = ++r->n_large_results > LARGE_RESULTS_MAX ? FAIR_NEXT : FAIR_SECOND;
+    if (has_large_result(op)) {
+        r->n_large_results++;
+        place = r->n_large_results > LARGE_RESULTS_MAX ? FAIR_NEXT : FAIR_SECOND;
+    }
     fair_queue_add(&r->large, op, place);
 }
 
@@ -271,9 +273,10 @@ void reads_on_pages(struct node *node)
 void reads_run_large(struct node *node)
 {
     struct reads *r = node->reads;
-    for (struct op *op; node->work > 0 && (op = fair_queue_pop(&r->large)) != NULL;
-         node_spend(node, WORK_PER_READ)) {
-        r->n_large_results -= has_large_result(op);
+    while (node->work > 0 && !fair_queue_is_empty(&r->large)) {
+        struct op *op = fair_queue_pop(&r->large);
+        if (has_large_result(op))
+            r->n_large_results--;
         op->read.stage = READ_LARGE;
         if (node_now(node) >= op->deadline_ms)
             done(node, op, ERR_TIMEOUT, 0);
@@ -281,6 +284,7 @@ void reads_run_large(struct node *node)
             done(node, op, ERR_OVERLOADED, 0);
         else
             serve(node, op);
+        node_spend(node, WORK_PER_READ);
     }
 }
 
@@ -295,8 +299,13 @@ void reads_submit(struct node *node, struct op *op)
     node->n_reads++;
     node->stats.reads++;
     op->read.stage = READ_STATE;
-    op->read.view.revision = op->read.awaited_pages = op->read.page_waits = 0;
-    op->read.min_revision = max_u64(op->read.min_revision, op->read.revision + (op->read.sub > 0));
+    op->read.view.revision = 0;
+    op->read.awaited_pages = 0;
+    op->read.page_waits = 0;
+    /* With `sub`, the read also sees some changes of the next revision, so it must wait for that
+     * one. */
+    uint64_t last_revision = op->read.sub > 0 ? op->read.revision + 1 : op->read.revision;
+    op->read.min_revision = max_u64(op->read.min_revision, last_revision);
     enum err refusal = serving_refusal(node, GATE_DATA);
     if (refusal != OK)
         done(node, op, refusal, 0);
@@ -335,7 +344,8 @@ void reads_submit_auth_recheck(struct node *node, struct op *op)
     op->read.stage = READ_AUTH_RECHECK;
     op->read.saved_deadline_ms = op->deadline_ms;
     op->deadline_ms = min_u64(op->deadline_ms, until);
-    submit_for_admission(node, op, ++node->reads->n_rechecks > AUTH_RECHECKS_MAX);
+    node->reads->n_rechecks++;
+    submit_for_admission(node, op, node->reads->n_rechecks > AUTH_RECHECKS_MAX);
 }
 
 void reads_submit_index_only(struct node *node, struct op *op)
@@ -507,7 +517,8 @@ static void expire(struct node *node, struct op_list *list, uint64_t now_ms, enu
     op_list_expire(list, now_ms, true, &over);
     for (struct op *op; (op = op_list_pop(&over)) != NULL;) {
         bool cancelled = atomic_load_explicit(&op->cancelled, memory_order_relaxed);
-        node->reads->n_behind -= list == &node->reads->behind;
+        if (list == &node->reads->behind)
+            node->reads->n_behind--;
         done(node, op, cancelled && !node->modes.stopping ? ERR_OVERLOADED : err, 0);
     }
 }
@@ -518,7 +529,8 @@ static void expire_large(struct node *node, uint64_t now_ms, enum err err)
     struct op *op;
     fair_queue_expire(&node->reads->large, now_ms, &over);
     TAILQ_FOREACH (op, &over, link)
-        node->reads->n_large_results -= has_large_result(op);
+        if (has_large_result(op))
+            node->reads->n_large_results--;
     expire(node, &over, now_ms, err);
 }
 

@@ -124,7 +124,8 @@ static void park(struct node *node, struct op *op)
     struct watches *all = node->watches;
     if (all->idle.root == NULL)
         all->dispatched = kv_view_at(statemachine_applied_revision(node->sm));
-    struct topic *topic = op->watch.topic = topic_of(all, op->watch.cursor);
+    struct topic *topic = topic_of(all, op->watch.cursor);
+    op->watch.topic = topic;
     TAILQ_INSERT_TAIL(&topic->watches, op, watch.link);
 }
 
@@ -272,7 +273,10 @@ void watches_run(struct node *node)
         /* Reads of keys already show an entry that is still deleting keys. Wait until that entry
          * has produced all of its changes. */
         return;
-    uint64_t quarter = node->work / 4, work = quarter;
+    /* A quarter of the processor time is for looking up new changes, and another quarter is kept
+     * for the watches that search a long history. */
+    uint64_t quarter = node->work / 4;
+    uint64_t work = quarter;
     statemachine_begin_batch(node->sm);
     while (work > 0 && has_undispatched(node))
         dispatch(node, &work);
@@ -352,8 +356,8 @@ static void check_watch(struct node *node, struct op *op, uint64_t now_ms, bool 
     bool cancelled = atomic_load_explicit(&op->cancelled, memory_order_relaxed);
     /* A root token can become invalid without a change of the state's auth_version, because it is
      * not stored in the state. So watches with a root token are checked every time. */
-    enum err err =
-        reauthorize || op->credential.kind == CREDENTIAL_ROOT ? access_check(node, op) : OK;
+    bool needs_check = reauthorize || op->credential.kind == CREDENTIAL_ROOT;
+    enum err err = needs_check ? access_check(node, op) : OK;
     if (err != OK)
         expire(node, op, err);
     else if (node->modes.stopping || now_ms == UINT64_MAX)

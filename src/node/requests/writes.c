@@ -134,8 +134,8 @@ static void done(struct node *node, struct op *op, enum err err, enum outcome ou
         err = node->modes.stopping ? ERR_SHUTTING_DOWN : ERR_TIMEOUT;
         outcome = OUTCOME_UNKNOWN;
     }
-    node->stats.proposals_failed +=
-        err == ERR_TIMEOUT || err == ERR_NO_LEADER || err == ERR_OVERLOADED;
+    if (err == ERR_TIMEOUT || err == ERR_NO_LEADER || err == ERR_OVERLOADED)
+        node->stats.proposals_failed++;
     op->err = err;
     op->outcome = outcome;
     if (err == ERR_FORBIDDEN && op->write.result != NULL)
@@ -155,6 +155,11 @@ static enum err refusal_of(const struct node *node, const struct op *op)
     return serving_refusal(node, op->write.is_cleanup ? GATE_CLEANUP : GATE_DATA);
 }
 
+static bool is_own_limits_command(const struct op *op)
+{
+    return op->write.local_only && command_has_type(blob_slice(op->write.command), COMMAND_LIMITS);
+}
+
 static enum err check(const struct node *node, const struct op *op)
 {
     enum err refusal = refusal_of(node, op);
@@ -166,8 +171,7 @@ static enum err check(const struct node *node, const struct op *op)
         node->n_writes >= PROPOSALS_MAX || node->writes_bytes >= memory_budget(PROPOSALS_BYTES_MAX);
     /* COMMAND_LIMITS raises the limit on disk usage, and all queued writes may be waiting for that.
      * So it is accepted even if the queues are full. */
-    if (at_limit &&
-        !(op->write.local_only && command_has_type(blob_slice(op->write.command), COMMAND_LIMITS)))
+    if (at_limit && !is_own_limits_command(op))
         return ERR_OVERLOADED;
     return op->write.local_only && node->role != RAFT_LEADER ? ERR_NO_LEADER : OK;
 }
@@ -341,6 +345,7 @@ static void propose(struct node *node, struct op_list *from, enum write_cost cos
     struct raft_event event = { .type = RAFT_PROPOSE, .propose = { kinds, n } };
     bool fits = space_take_for_log(node, size);
     if (!fits || core_step(node, &event, &(struct source){ .ops = &batch }) != RAFT_OK) {
+        /* Put the batch back at the front of its queue, for a later iteration. */
         TAILQ_CONCAT(&batch, from, link);
         TAILQ_CONCAT(from, &batch, link);
         /* The log's file has less space than when the first write was admitted. If that write no
@@ -365,9 +370,10 @@ static void propose(struct node *node, struct op_list *from, enum write_cost cos
         op->write.timing.queue_us = now_us - op->write.since_us;
         histogram_add(&node->stats.queue_us, op->write.timing.queue_us);
         op->write.since_us = now_us;
-        op->write.proposed.index = index++;
+        op->write.proposed.index = index;
         op->write.proposed.term = node->term;
         insert_proposed(&w->proposed, op);
+        index++;
     }
 }
 
@@ -402,7 +408,7 @@ void writes_logged(struct node *node)
     struct op *op = TAILQ_LAST(&node->writes->proposed, op_list);
     for (; op != NULL && op->write.timing.log_us == 0; op = TAILQ_PREV(op, op_list, link))
         if (op->write.proposed.index <= node->durable)
-            op->write.timing.log_us = now_us > op->write.since_us ? now_us - op->write.since_us : 1;
+            op->write.timing.log_us = max_u64(excess(now_us, op->write.since_us), 1);
 }
 
 struct op *writes_take_keepalive(struct node *node)
@@ -586,9 +592,8 @@ static void complete_applied(struct node *node, struct op *op, const struct comm
     }
     if (result->err == ERR_OVERLOADED)
         op->write.cost = result->cost;
-    /* | result->needed_bytes > 0)| The entry has changed nothing, because it needed more processor
-     * time or more disk space than it was allowed. The write is proposed again, as an expensive
-     * write or with more space. */
+    /* The entry has changed nothing, because it needed more processor time or more disk space than
+     * it was allowed. The write is proposed again, as an expensive write or with more space. */
     if (result->err == ERR_OVERLOADED || result->needed_bytes > 0) {
         if (result->term != node->term)
             retry(node, op);

@@ -14,6 +14,7 @@
 #include "../replication/log_compaction.h"
 #include "../replication/log_writer.h"
 #include "../space/space.h"
+#include "../space/space_budget.h"
 #include "../space/space_sample.h"
 #include "snapshot_fetch.h"
 #include "snapshot_send.h"
@@ -204,7 +205,7 @@ static void on_log_rewritten(void *arg, enum err err, enum shortage shortage)
     struct node *node = arg;
     if (err != OK) {
         fail_to_copy(node, err, shortage, "log",
-                     space_sample_now(node)->log.used_bytes + DISK_RESERVE_BYTES / 4);
+                     space_sample_now(node)->log.used_bytes + LOG_LEAVES_DISK_BYTES);
         return;
     }
     node->defrag->phase = PAUSING;
@@ -291,8 +292,9 @@ void defrag_run(struct node *node)
         /* The copying has not begun. Keep resetting its start time, so that the reported speed does
          * not include the preparation. */
         defrag->copying_ms = now_ms;
-    if ((defrag->phase != FLUSHING && defrag->phase != DROPPING && defrag->phase != PAUSING) ||
-        gives_up(node, now_ms))
+    bool is_preparing =
+        defrag->phase == FLUSHING || defrag->phase == DROPPING || defrag->phase == PAUSING;
+    if (!is_preparing || gives_up(node, now_ms))
         return;
     if (defrag->phase == FLUSHING && node_has_flushed(node, defrag->index, defrag->compacted)) {
         defrag->phase = DROPPING;

@@ -147,7 +147,8 @@ static bool is_needed_for_majority(const struct node *node)
     raft_id self = node->config.identity.id;
     uint32_t others = 0;
     for (const struct raft_member *at = members->at; at < members->at + members->n; at++)
-        others += at->voter && at->id != self && health_of(node, at->id) < HEALTH_NO_SPACE;
+        if (at->voter && at->id != self && health_of(node, at->id) < HEALTH_NO_SPACE)
+            others++;
     return node->leader != 0 && configs_is_voter(node, self) &&
            others <= configs_voters(configs_current(node)) / 2;
 }
@@ -318,7 +319,8 @@ static void request_chunks(struct node *node)
         bool asked = slot->asked_ms != 0;
         if (slot->bytes != NULL || (asked && now < retry_deadline(node, slot)))
             continue;
-        node->stats.snapshot_chunks_repeated += asked;
+        if (asked)
+            node->stats.snapshot_chunks_repeated++;
         slot->asked_ms = now;
         request_chunk(node, offset, min_u64(chunk_size(node), fetch->info.size - offset));
     }
@@ -346,7 +348,8 @@ void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *fr
          * delay. */
         uint64_t late = timeouts(node, RETRY_TIMEOUTS);
         uint64_t wait = min_u64(frame->snapshot_open_reply.wait_ms, late);
-        fetch->source_index += frame->snapshot_open_reply.wait_ms >= SNAPSHOT_RETRY_MS;
+        if (frame->snapshot_open_reply.wait_ms >= SNAPSHOT_RETRY_MS)
+            fetch->source_index++;
         /* The timeout for progress begins only after the delay, so that the next request gets all
          * of that time. */
         fetch->progress_ms = now + wait;
@@ -390,11 +393,16 @@ void fetch_on_chunk(struct node *node, raft_id from, const struct frame *frame)
         reopen(node);
         return;
     }
-    uint64_t ahead = frame->snapshot_chunk.offset - fetch->stored, slot = ahead / chunk_size(node);
-    if (frame->snapshot_chunk.offset < fetch->stored || ahead % chunk_size(node) != 0 ||
-        slot >= CHUNKS_AHEAD || fetch->chunks[slot].bytes != NULL ||
-        frame->snapshot_chunk.total != fetch->info.size ||
-        bytes.size != min_u64(chunk_size(node), fetch->info.size - frame->snapshot_chunk.offset))
+    uint64_t offset = frame->snapshot_chunk.offset;
+    if (offset < fetch->stored)
+        return;
+    uint64_t ahead = offset - fetch->stored;
+    uint64_t slot = ahead / chunk_size(node);
+    bool is_awaited =
+        ahead % chunk_size(node) == 0 && slot < CHUNKS_AHEAD && fetch->chunks[slot].bytes == NULL;
+    uint64_t expected_size = min_u64(chunk_size(node), fetch->info.size - offset);
+    if (!is_awaited || frame->snapshot_chunk.total != fetch->info.size ||
+        bytes.size != expected_size)
         return;
     fetch->chunks[slot].bytes = blob_copy(bytes);
     fetch->progress_ms = node_now(node);
@@ -424,10 +432,12 @@ static bool core_accepts(struct node *node)
         .terms = fetch->terms,
         .set_aside = term_history_compare(node, fetch->terms, &fetch->info),
     };
-    return (source.set_aside.what != SET_ASIDE_STATE || fetch->sets_state_aside) &&
-           fetch->info.index > statemachine_applied(node->sm) &&
-           fetch->info.revision >= statemachine_revision(node->sm) &&
-           core_step(node, &event, &source) == RAFT_OK && core_last_ticket(node) != 0;
+    bool would_lose_data = source.set_aside.what == SET_ASIDE_STATE && !fetch->sets_state_aside;
+    bool is_newer = fetch->info.index > statemachine_applied(node->sm) &&
+                    fetch->info.revision >= statemachine_revision(node->sm);
+    if (would_lose_data || !is_newer)
+        return false;
+    return core_step(node, &event, &source) == RAFT_OK && core_last_ticket(node) != 0;
 }
 
 static void on_begun(struct node *node, const struct snapshot_job *job)
@@ -442,7 +452,8 @@ static void on_begun(struct node *node, const struct snapshot_job *job)
         back_off(node);
         return;
     }
-    node->stats.snapshots_resumed += job->offset > 0;
+    if (job->offset > 0)
+        node->stats.snapshots_resumed++;
     log_info("fetching a snapshot",
              "from=%016" PRIx64 " index=%" PRIu64 " bytes=%" PRIu64 " already_here=%" PRIu64,
              fetch->from, fetch->info.index, fetch->info.size, job->offset);
@@ -621,7 +632,8 @@ void fetch_run(struct node *node)
         if (has_begun)
             drop_if_outdated(node);
     } else if (now >= fetch->progress_ms + progress_timeout_ms(node)) {
-        fetch->source_index += fetch->phase == OPENING;
+        if (fetch->phase == OPENING)
+            fetch->source_index++;
         reopen(node);
     } else if (fetch->phase == READING) {
         request_chunks(node);

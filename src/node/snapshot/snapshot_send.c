@@ -63,6 +63,8 @@ enum {
     /* After creating a snapshot for a follower, the node waits this many times as long as the
      * creation took, before it creates another for the same follower. */
     CREATE_PAUSE = 3,
+    /* The node looks for silent followers this many times within IDLE_TIMEOUTS. */
+    IDLE_CHECKS = 8,
 };
 
 struct snapshot {
@@ -352,7 +354,7 @@ static bool is_stalled(const struct node *node, const struct receiver *receiver)
            node_now(node) >= receiver->last_contact_ms + STALL_MS;
 }
 
-static void give_way(struct node *node, struct receiver *backup)
+static void evict_stalled_backup(struct node *node, struct receiver *backup)
 {
     evict_backup(node, backup, ERR_OVERLOADED,
                  "its client has stopped reading, and another is waiting");
@@ -370,7 +372,7 @@ static void free_stalled_snapshot(struct node *node, unsigned taken)
             stalled &= ~(1u << (s->receivers[i].snapshot - s->files));
     for (int i = FOLLOWERS_MAX; i < RECEIVERS_MAX && stalled != 0; i++)
         if (s->receivers[i].snapshot == &s->files[__builtin_ctz(stalled)])
-            give_way(node, &s->receivers[i]);
+            evict_stalled_backup(node, &s->receivers[i]);
 }
 
 /* Returns a free slot for a new backup. If all slots are in use, ends a backup whose client has
@@ -380,7 +382,7 @@ static struct receiver *take_backup_slot(struct node *node)
     struct snapshot_sender *s = node->sender;
     for (int i = FOLLOWERS_MAX; i < RECEIVERS_MAX && s->n_backups == BACKUPS_MAX; i++)
         if (is_stalled(node, &s->receivers[i]))
-            give_way(node, &s->receivers[i]);
+            evict_stalled_backup(node, &s->receivers[i]);
     return find_backup(s, 0);
 }
 
@@ -402,8 +404,9 @@ static bool choose_snapshot(struct node *node, struct receiver *receiver)
     unsigned taken = receiver->follower == 0 ? files_of_backups(node->sender) : 0;
     bool must_share = __builtin_popcount(taken) == BACKUP_FILES_MAX;
     for (int i = 0; i < SNAPSHOT_FILES_MAX; i++) {
-        if (is_usable_by(node, &files[i], receiver) && (!must_share || (taken & 1u << i)) &&
-            (chosen == NULL || files[i].state == FILE_READY))
+        bool is_allowed = !must_share || (taken & 1u << i) != 0;
+        bool is_preferred = chosen == NULL || files[i].state == FILE_READY;
+        if (is_allowed && is_preferred && is_usable_by(node, &files[i], receiver))
             chosen = &files[i];
         if (files[i].state == FILE_NONE)
             slot = &files[i];
@@ -535,11 +538,13 @@ void sender_on_read(struct node *node, raft_id from, const struct frame *frame)
 
 static void begin_backup(struct node *node, struct op *op)
 {
-    struct receiver *slot;
     enum err refusal = serving_refusal(node, GATE_DATA);
     if (refusal != OK) {
         node_complete(node, op, refusal);
-    } else if (node->snapshots == NULL || (slot = take_backup_slot(node)) == NULL) {
+        return;
+    }
+    struct receiver *slot = node->snapshots != NULL ? take_backup_slot(node) : NULL;
+    if (slot == NULL) {
         node_complete(node, op, ERR_OVERLOADED);
     } else {
         *slot = (struct receiver){ .number = ++node->next_request,
@@ -654,8 +659,10 @@ static void on_read(struct node *node, struct chunk *chunk)
     if (receiver->number != chunk->number) {
         blob_unref(bytes);
     } else if (receiver->follower == 0) {
-        node->stats.backup_bytes += bytes != NULL ? bytes->size : 0;
-        receiver->reached = receiver->read += bytes != NULL ? bytes->size : 0;
+        size_t size = bytes != NULL ? bytes->size : 0;
+        node->stats.backup_bytes += size;
+        receiver->read += size;
+        receiver->reached = receiver->read;
         receiver->last_contact_ms = node_now(node);
         receiver->op->backup_read.bytes = bytes;
         if (chunk->job.err == OK)
@@ -700,8 +707,9 @@ static void on_created(struct node *node, struct snapshot *snapshot)
     if (peer != NULL && !snapshot->damaged)
         peer->next_snapshot_ms = node_now(node) + CREATE_PAUSE * took_ms;
     snapshot_space_on_created(node, &snapshot->space, &snapshot->job);
-    node->stats.snapshot_copies += err == OK;
-    if (err != OK)
+    if (err == OK)
+        node->stats.snapshot_copies++;
+    else
         log_warn("the state could not be copied", "err=%s", err_name(err));
     for (int i = 0; i < RECEIVERS_MAX; i++) {
         struct receiver *receiver = &node->sender->receivers[i];
@@ -802,7 +810,7 @@ void sender_run(struct node *node)
     if (!has_snapshots(s))
         return;
     if (now >= s->check_ms || space_last_sample(node)->is_tight) {
-        s->check_ms = now + idle_ms(node) / 8;
+        s->check_ms = now + idle_ms(node) / IDLE_CHECKS;
         drop_idle(node, now);
     }
     for (int i = 0; i < SNAPSHOT_FILES_MAX; i++)

@@ -18,15 +18,17 @@ void transfer_pace_update(struct transfer_pace *pace, uint64_t now_us, uint64_t 
 {
     if (now_us < pace->since_us + PACE_INTERVAL_US)
         return;
-    uint64_t n = commits - pace->commits, mean_us = n > 0 ? (commits_us - pace->commits_us) / n : 0;
-    uint64_t reached = pace->bytes * 1000000 / (now_us - pace->since_us), usual_us = pace->usual_us;
+    uint64_t n = commits - pace->commits;
+    uint64_t mean_us = n > 0 ? (commits_us - pace->commits_us) / n : 0;
+    uint64_t actual_rate = pace->bytes * 1000000 / (now_us - pace->since_us);
+    uint64_t usual_us = pace->usual_us;
     if (n > 0 && !is_transferring)
         pace->usual_us = moving_average(usual_us, mean_us);
     if (n == 0 || !is_transferring || usual_us == 0)
         pace->rate = 0;
     else if (mean_us > usual_us + usual_us / 2)
-        pace->rate = max_u64(reached / 2, PACE_RATE_MIN);
-    else if (reached > pace->rate / 2)
+        pace->rate = max_u64(actual_rate / 2, PACE_RATE_MIN);
+    else if (actual_rate > pace->rate / 2) /* Raise the limit only if transfers come near it. */
         pace->rate += pace->rate / GROWTH_PART;
     pace->since_us = now_us;
     pace->commits = commits;
