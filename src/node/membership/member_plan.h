@@ -22,6 +22,8 @@ struct plan {
 /* Initialises the plan with the current configuration. If that is a joint configuration, the plan
  * gets only its new half, without the members that are leaving. */
 void plan_init(const struct node *node, struct plan *plan);
+/* Removes the member `id` from the configuration `c`, if it is there. A learner that was to replace
+ * that member then replaces no one. */
 void plan_remove(struct configuration *c, raft_id id);
 /* Makes the learner `id` a voter in the plan, and removes the member that it replaces. Returns an
  * error, and leaves plan->to unchanged, if the plan has no such member, or would have too many

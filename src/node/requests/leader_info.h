@@ -16,6 +16,8 @@ void info_submit(struct node *node, struct op *op);
 void info_applied(struct node *node);
 /* Fails the requests whose deadline has passed at `now_ms`. UINT64_MAX fails all requests. */
 void info_expire(struct node *node, uint64_t now_ms);
+/* Answers a follower's request for the description of the cluster. A node that does not lead
+ * ignores the request. */
 void info_on_request(struct node *node, raft_id from, const struct frame *frame);
 void info_on_reply(struct node *node, raft_id from, const struct frame *frame);
 

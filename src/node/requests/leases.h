@@ -12,7 +12,7 @@
 void leases_start(struct node *node);
 /* Builds the command that carries an OP_KEEPALIVE to the leader, and stores it in op->write. */
 void leases_encode_keepalive(struct op *op);
-/* Fills in op->keepalive from the result of that command, when the OP_KEEPALIVE has ended. */
+/* Fills in op->keepalive from the leader's result in op->write, when an OP_KEEPALIVE has ended. */
 void leases_decode_keepalive(struct op *op);
 /* On the leader, takes all keepalives out of the queue of writes, and begins to serve them. */
 void leases_take_keepalives(struct node *node);
@@ -22,6 +22,8 @@ bool leases_confirmed(struct node *node, struct op *op);
 
 /* On the leader, proposes the end of each lease that has expired. */
 void leases_run(struct node *node);
+/* Returns when leases_run next has something to do, or UINT64_MAX if there are no leases or this
+ * node does not lead. */
 uint64_t leases_deadline(const struct node *node);
 
 #endif

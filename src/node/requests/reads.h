@@ -12,6 +12,8 @@
 #include <holdfast/raft.h>
 
 void reads_start(struct node *node);
+/* Takes a read, or a write whose command only reads. A stale read may complete during this call.
+ * The request fails with ERR_OVERLOADED if READS_MAX reads are pending. */
 void reads_submit(struct node *node, struct op *op);
 /* On the leader, obtains a read index for a follower. The request completes as soon as the index is
  * in op->read.index, without waiting for it to be applied. */
@@ -44,6 +46,8 @@ void reads_applied(struct node *node);
 /* Call when the leader has changed. Requests for a read index that went to the old leader are sent
  * again to the new one. */
 void reads_new_leader(struct node *node);
+/* Call when the connection to `peer` has failed. If that peer was asked for a read index, the
+ * request is repeated after a short delay. */
 void reads_peer_lost(struct node *node, raft_id peer);
 
 /* Advances node->fresh_ms, the time up to which the applied state is known to be complete,

@@ -17,10 +17,14 @@
 
 void watches_start(struct node *node);
 void watches_fini(struct node *node);
+/* Takes an OP_WATCH. It fails with ERR_COMPACTED if the watch begins before the oldest kept change,
+ * and with ERR_OVERLOADED if WATCHES_MAX watches are pending. */
 void watches_submit(struct node *node, struct op *op);
 /* Call when a snapshot has replaced the state. The snapshot may have other roles and tokens, so the
  * permissions of all watches are checked again. */
 void watches_on_snapshot(struct node *node);
+/* Completes the watches that have new changes, as far as the processor time in node->work
+ * allows. */
 void watches_run(struct node *node);
 /* Ends the watches that have passed their deadline, were cancelled, or have lost their permission.
  * This check limits its own rate. Passing UINT64_MAX for `now_ms` ends all watches. */

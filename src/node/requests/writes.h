@@ -25,6 +25,8 @@ static inline void internal_op_done(struct op *op)
 }
 
 void writes_start(struct node *node);
+/* Takes an authorized write. The request fails at once with ERR_OVERLOADED if the pending writes
+ * have reached their limit in number or in bytes. */
 void writes_submit(struct node *node, struct op *op);
 /* Submits a write that the leader makes on its own behalf, such as the expiry of a lease, and takes
  * ownership of `command`. The write needs no permissions, and fails unless it is proposed in the
@@ -38,6 +40,8 @@ void writes_run(struct node *node);
 /* Removes and returns the oldest queued keepalive, or returns NULL if there is none. The leader
  * answers keepalives without the log (leases.h). */
 struct op *writes_take_keepalive(struct node *node);
+/* Returns when the leader must stop waiting for more writes and propose its batch, or UINT64_MAX if
+ * it is not waiting. */
 uint64_t writes_deadline(const struct node *node);
 /* Returns true if no ordinary write is waiting to be checked or proposed. */
 bool writes_are_proposed(const struct node *node);
@@ -55,6 +59,8 @@ void writes_on_snapshot(struct node *node, raft_index index);
 /* Call when node->durable has advanced. Records for the statistics how long the proposed writes
  * took to reach this node's disk. */
 void writes_logged(struct node *node);
+/* Call when the leader has changed. Unanswered writes with an idempotency key are sent again to the
+ * new leader. Other writes that went to the old leader soon end with an unknown outcome. */
 void writes_new_leader(struct node *node);
 
 /* Call if the forwarded write with the id `request` has certainly not been sent to the node `to`.

@@ -12,6 +12,8 @@
 
 void defrag_start(struct node *node);
 void defrag_fini(struct node *node); /* Fails all pending requests with ERR_SHUTTING_DOWN. */
+/* Takes an OP_DEFRAG. If a defragmentation or the fetch of a snapshot is running, the request waits
+ * for its end, and then starts a new defragmentation. */
 void defrag_submit(struct node *node, struct op *op);
 void defrag_run(struct node *node);
 /* Call when the snapshot store has finished the SNAPSHOT_REWRITE job, which copies the state. */

@@ -1,5 +1,5 @@
-/* transfer_pace.h - slows down the sending of snapshots and backups while it delays the node's
- * commits. Both compete for the disk and the network. */
+/* transfer_pace.h - limits the rate at which snapshots and backups are sent. Such transfers
+ * compete with commits for the disk and the network, so they slow down when commits get slower. */
 #ifndef NODE_SNAPSHOT_TRANSFER_PACE_H
 #define NODE_SNAPSHOT_TRANSFER_PACE_H
 
