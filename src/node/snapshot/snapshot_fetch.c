@@ -159,7 +159,8 @@ static void check_need(struct node *node)
 {
     bool is_needed = node_is_out_of_space(node) && is_needed_for_majority(node);
     if (is_needed && !node->modes.logs_only)
-        log_warn("this node is full, and the others are no majority: even deletes may fail",
+        log_warn("this node's disk is full, and the other voters have no majority without it; "
+                 "even deletes may fail",
                  "advice=\"give it more space, or start the members that are down\"");
     else if (!is_needed && node->modes.logs_only)
         log_info("the majority no longer depends on a full node", "");
