@@ -28,7 +28,6 @@
 #include <holdfast/raft.h>
 #include <holdfast/shortage.h>
 #include <holdfast/statemachine.h>
-#include <holdfast/storage.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>
