@@ -83,7 +83,8 @@ enum op_type {
 /* ---- writes */
 
 struct write_op {
-    /* The submitter sets these fields. */
+    /* The submitter sets the following fields. */
+
     /* The encoded command. The node adds the client's identity to the command's header. An encoder
      * returns NULL for input that is too large, so a NULL command fails with ERR_TOO_LARGE. */
     struct blob *command;
@@ -98,7 +99,8 @@ struct write_op {
      * shutting down still accepts such writes. */
     bool is_cleanup;
 
-    /* The node sets these result fields. */
+    /* The node returns its result in the following fields. */
+
     /* The state machine's result, even if the state machine refused the command. NULL if the write
      * ended without such a result, for example after a timeout. */
     const struct command_result *result;
@@ -112,6 +114,7 @@ struct write_op {
     } timing;
 
     /* The remaining fields are private to the node. */
+
     /* The time of the submission. Once the write is proposed, the time of the proposal. */
     uint64_t since_us;
     struct {
@@ -154,7 +157,7 @@ struct write_op {
 /* A keepalive travels to the leader as a command. So the node uses the request's `write` member as
  * well as this struct. */
 struct keepalive_op {
-    /* The submitter sets these fields. */
+    /* The submitter sets the following fields. */
     uint64_t lease;
     /* If true, the node reports the lease's remaining time, but does not renew it. */
     bool query_only;
@@ -201,7 +204,7 @@ enum read_stage {
 /* Selects the state that a request reads. Every request has this struct, because a request of any
  * type may have to wait for a recent state as a read does. */
 struct read_point {
-    /* The submitter sets these fields. */
+    /* The submitter sets the following fields. */
     enum consistency consistency;
     uint64_t min_revision; /* If not 0, the read waits until the store has this revision. */
     /* If not 0, the read waits until the old versions that a compaction at this revision has
@@ -224,7 +227,8 @@ struct read_point {
      * revision for a while. */
     bool resumed;
 
-    /* The node sets these result fields. A request that does not read leaves them unchanged. */
+    /* The node returns its result in the following fields. A request that does not read leaves them unchanged. */
+
     /* The state that was read is at most this old. 0 for a linearizable read. */
     uint64_t staleness_ms;
     /* The revision that OP_GET or OP_LIST has read. After ERR_COMPACTED, this is the oldest
@@ -306,7 +310,7 @@ struct lease_get_op {
      * reference. */
     struct blob *after;
 
-    /* The node sets these result fields. */
+    /* The node returns its result in the following fields. */
     bool found;
     struct lease_entry entry;
     /* The names of the lease's keys, without values. If keys.more is true, op_next_page prepares
@@ -321,6 +325,7 @@ struct lease_get_op {
  * that have keys, all of which it may read. */
 struct lease_list_op {
     /* The submitter sets `after` and `limit`. */
+
     /* The page has only leases with ids above this. The node advances the field to the end of the
      * page. */
     uint64_t after;
