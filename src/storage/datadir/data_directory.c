@@ -6,7 +6,7 @@
 #include "../lmdb/allocation.h"
 #include "../lmdb/lmdb_env.h"
 #include "../lmdb/meta_read.h"
-#include "../snapshot/snapshot_info.h"
+#include "../snapshot/snapshot_progress.h"
 #include "../snapshot/snapshot_swap.h"
 #include "create.h"
 #include "directory_access.h"

@@ -8,7 +8,7 @@
 
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
-#include "../snapshot/snapshot_info.h"
+#include "../snapshot/snapshot_progress.h"
 #include "../snapshot/snapshot_swap.h"
 #include "create.h"
 

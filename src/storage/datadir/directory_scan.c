@@ -7,7 +7,7 @@
 #include "../format_version.h"
 #include "../lmdb/lmdb_env.h"
 #include "../lmdb_internals/page_check.h"
-#include "../snapshot/snapshot_info.h"
+#include "../snapshot/snapshot_progress.h"
 #include "../snapshot/snapshot_swap.h"
 #include "../value_checksum.h"
 #include "create.h"
@@ -56,7 +56,7 @@ static void classify_entry(struct directory_scan *out, const char *path, const c
 static void find_incoming(const char *path, struct directory_scan *out)
 {
     struct snapshot_progress progress;
-    if (snapshot_info_read(path, &progress) != OK)
+    if (snapshot_progress_read(path, &progress) != OK)
         return;
     out->incoming_known = true;
     out->incoming_verified = progress.verified;

@@ -1,7 +1,7 @@
 /* snapshot_memory.c - the snapshot store on a simulated disk.  It behaves like snapshot_lmdb.c, but
  * has no thread.  It keeps each snapshot as one buffer, and decodes an incoming snapshot only when
  * all its bytes have arrived. */
-#include "../snapshot/snapshot_info.h"
+#include "../snapshot/snapshot_progress.h"
 #include "../snapshot/state_stream.h"
 #include "memory_disk.h"
 

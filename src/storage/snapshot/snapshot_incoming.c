@@ -5,6 +5,7 @@
  * the end of a block, and equal rows always encode to equal bytes.  So the new process encodes the
  * stored rows again, which gives the offset.  The checksum of the next block depends on all earlier
  * blocks, and so proves that the crash has changed no row. */
+#include "snapshot_incoming.h"
 #include "../crash_point.h"
 #include "../files.h"
 #include "../lmdb/allocation.h"
@@ -15,7 +16,6 @@
 #include "../lmdb/state_lmdb.h"
 #include "../lmdb_internals/page_check.h"
 #include "../writer_thread.h"
-#include "snapshot_incoming.h"
 #include "snapshot_swap.h"
 
 #include <holdfast/log.h>
@@ -97,7 +97,7 @@ static bool resume(struct incoming *in, const struct snapshot_job *job)
     struct row_encoder encoder = { .emit = replay_piece, .arg = in };
     struct verifier unused;
     struct state_store *view;
-    if (snapshot_info_read(in->directory->path, &in->progress) != OK ||
+    if (snapshot_progress_read(in->directory->path, &in->progress) != OK ||
         !snapshot_info_equal(&in->progress.info, &job->info) ||
         files_join(file, in->directory->path, INCOMING_FILE) != 0)
         return false;
@@ -169,7 +169,7 @@ static enum err start(struct incoming *in, const struct snapshot_job *job)
     state_stream_read(&in->reader, &in->verifier, bulk_load_state_row, &in->load);
     files_make_directory(&code, in->directory->path, INCOMING_DIRECTORY);
     if (code == 0)
-        code = snapshot_info_write(in->directory->path, &in->progress);
+        code = snapshot_progress_write(in->directory->path, &in->progress);
     files_sync(&code, in->directory->path, ".");
     crash_point("snapshot: begun");
     return lmdb_err(code);
@@ -261,7 +261,7 @@ enum err incoming_verify(struct incoming *in, const struct snapshot_job *job)
         err = try_loading(in);
     if (err == OK) {
         in->progress.verified = true;
-        err = lmdb_err(snapshot_info_write(in->directory->path, &in->progress));
+        err = lmdb_err(snapshot_progress_write(in->directory->path, &in->progress));
         crash_point("snapshot: verified");
     }
     /* If the process is shutting down, keep the data, so that the next start can resume. */

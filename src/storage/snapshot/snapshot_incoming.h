@@ -4,7 +4,7 @@
 #define STORAGE_SNAPSHOT_SNAPSHOT_INCOMING_H
 
 #include "../lmdb/bulk_load.h"
-#include "snapshot_info.h"
+#include "snapshot_progress.h"
 #include "state_stream.h"
 
 #include <holdfast/blob.h>

@@ -12,7 +12,7 @@
 #include "../lmdb/lmdb_env.h"
 #include "../lmdb/meta_read.h"
 #include "../meta_rows.h"
-#include "snapshot_info.h"
+#include "snapshot_progress.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/log.h>
@@ -154,7 +154,7 @@ static enum err check_incoming(const char *path, raft_index install, const char 
     char found[META_TEXT_MAX];
     struct snapshot_progress progress;
     raft_index applied;
-    enum err err = snapshot_info_read(path, &progress);
+    enum err err = snapshot_progress_read(path, &progress);
     if (err == OK && (!progress.verified || progress.info.index != install))
         err = ERR_NOT_FOUND;
     if (err == OK)
@@ -206,7 +206,7 @@ static void remove_outdated(int *code, const char *path, raft_index applied)
     struct snapshot_progress progress;
     if (!files_exist(path, INCOMING_DIRECTORY))
         return;
-    enum err err = snapshot_info_read(path, &progress);
+    enum err err = snapshot_progress_read(path, &progress);
     if (err == ERR_NOT_FOUND || (err == OK && progress.info.index <= applied))
         files_remove_environment(code, path, INCOMING_DIRECTORY);
 }

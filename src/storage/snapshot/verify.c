@@ -14,7 +14,7 @@
 #include "../lmdb_internals/page_check.h"
 #include "../meta_rows.h"
 #include "../value_checksum.h"
-#include "snapshot_info.h"
+#include "snapshot_progress.h"
 #include "verify_steps.h"
 
 #include <holdfast/checksum.h>

@@ -1,6 +1,6 @@
-/* snapshot_info.h - the text file that describes an incoming snapshot and its progress. */
-#ifndef STORAGE_SNAPSHOT_SNAPSHOT_INFO_H
-#define STORAGE_SNAPSHOT_SNAPSHOT_INFO_H
+/* snapshot_progress.h - the text file that describes an incoming snapshot and its progress. */
+#ifndef STORAGE_SNAPSHOT_SNAPSHOT_PROGRESS_H
+#define STORAGE_SNAPSHOT_SNAPSHOT_PROGRESS_H
 
 #include <holdfast/err.h>
 #include <holdfast/snapshot_info.h>
@@ -16,10 +16,10 @@ struct snapshot_progress {
 
 /* Durably replaces the file `snapshot.incoming/info` in the data directory `path`.  Returns 0 or an
  * errno. */
-int snapshot_info_write(const char *path, const struct snapshot_progress *progress);
+int snapshot_progress_write(const char *path, const struct snapshot_progress *progress);
 /* Reads the file `snapshot.incoming/info` in the data directory `path`.  Returns ERR_NOT_FOUND if
  * it does not exist, ERR_CORRUPT if it is malformed, or ERR_IO. */
-MUST_CHECK enum err snapshot_info_read(const char *path, struct snapshot_progress *out);
+MUST_CHECK enum err snapshot_progress_read(const char *path, struct snapshot_progress *out);
 
 bool snapshot_info_equal(const struct snapshot_info *a, const struct snapshot_info *b);
 

@@ -1,6 +1,6 @@
-/* snapshot_info.c - writes and parses `info`, the text file with an incoming snapshot's description
- * and progress.  The file is replaced atomically, by a rename. */
-#include "snapshot_info.h"
+/* snapshot_progress.c - writes and parses `info`, the text file with an incoming snapshot's
+ * description and progress.  The file is replaced atomically, by a rename. */
+#include "snapshot_progress.h"
 
 #include "../files.h"
 
@@ -47,7 +47,7 @@ static bool parse(const char *text, struct snapshot_progress *out)
     return n == 9 && strcmp(again, text) == 0;
 }
 
-int snapshot_info_write(const char *path, const struct snapshot_progress *progress)
+int snapshot_progress_write(const char *path, const struct snapshot_progress *progress)
 {
     char text[INFO_TEXT_MAX];
     int fd = files_open(path, INFO_FILE ".new", O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW);
@@ -62,7 +62,7 @@ int snapshot_info_write(const char *path, const struct snapshot_progress *progre
     return code;
 }
 
-enum err snapshot_info_read(const char *path, struct snapshot_progress *out)
+enum err snapshot_progress_read(const char *path, struct snapshot_progress *out)
 {
     char text[INFO_TEXT_MAX];
     size_t size = 0;
