@@ -3,8 +3,8 @@
 #define HOLDFAST_TESTS_MEMORY_FAULTS_H
 
 #include <holdfast/directory_identity.h>
-#include <holdfast/state_store.h>
 #include <holdfast/memory_stores.h>
+#include <holdfast/state_store.h>
 
 void memory_disk_identity(const struct memory_disk *disk, struct identity *out);
 

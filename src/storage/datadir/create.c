@@ -4,6 +4,7 @@
  * first, and `log` last.  Moving `log` is the commit point, because a directory without that folder
  * holds no node.  `creating` is removed at the very end, so its presence shows that a creation was
  * interrupted. */
+#include "create.h"
 #include "../crash_point.h"
 #include "../files.h"
 #include "../lmdb/bulk_load.h"
@@ -15,7 +16,6 @@
 #include "../meta_rows.h"
 #include "../snapshot/snapshot_swap.h"
 #include "../snapshot/state_stream.h"
-#include "create.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/clock.h>

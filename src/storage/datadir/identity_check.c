@@ -1,13 +1,13 @@
 /* identity_check.c - compares the identity stored in a data directory with the node's flags.  The
  * directory holds the node's votes, so another node, or the same node in another cluster, must
  * never use it. */
+#include "identity_check.h"
 #include "../files.h"
 #include "../format_version.h"
 #include "../lmdb/lmdb_env.h"
 #include "../lmdb/meta_read.h"
 #include "../meta_rows.h"
 #include "create.h"
-#include "identity_check.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/data_directory.h>

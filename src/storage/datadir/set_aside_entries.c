@@ -4,6 +4,7 @@
  * The new log lies in a folder with the layout of a data directory, so that `holdfast inspect` and
  * `recover` work on it.  It has this node's identity but not its vote, so no node may ever start on
  * it.  The `meta` row `removed` prevents that. */
+#include "set_aside_entries.h"
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
 #include "../lmdb/lmdb_txn.h"
@@ -11,7 +12,6 @@
 #include "../meta_rows.h"
 #include "../snapshot/snapshot_swap.h"
 #include "create.h"
-#include "set_aside_entries.h"
 
 #include <holdfast/data_directory.h>
 #include <holdfast/log.h>

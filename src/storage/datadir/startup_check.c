@@ -4,13 +4,13 @@
  * only if the previous process has left the file CHECK, because it met damage or crashed.  This
  * file ignores errors that are not damage, such as missing permissions or another format.  The code
  * that opens the files reports those. */
+#include "startup_check.h"
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
 #include "../lmdb/log_row.h"
 #include "../lmdb_internals/page_check.h"
 #include "../snapshot/snapshot_swap.h"
 #include "../snapshot/verify_steps.h"
-#include "startup_check.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/log_record.h>
