@@ -1,4 +1,7 @@
-/* backup_file.h - a backup, verified and opened for reading, without a cluster. */
+/* backup_file.h - verifies a backup file, and opens it for reading without a cluster.
+ *
+ * The commands backup, doctor, restore and export all use backup_file_open, so they all accept and
+ * refuse the same files. */
 #ifndef HOLDFAST_BACKUP_FILE_H
 #define HOLDFAST_BACKUP_FILE_H
 
@@ -11,47 +14,60 @@
 
 enum { BACKUP_MESSAGE_MAX = 2 * STORAGE_MESSAGE_MAX };
 
-/* Where a backup lies in the history of its data. */
+/* Says how far a backup's data has advanced.  `holdfast backup --keep` compares two positions to
+ * see whether a new backup makes an old one obsolete. */
 struct backup_position {
-    uint64_t timeline; /* see statemachine_timeline */
+    /* A timeline identifies one sequence of revisions that began with an empty store.  A cluster
+     * that starts again without data repeats the revision numbers, but on a new timeline. */
+    uint64_t timeline;
     uint64_t revision;
 };
 
 struct backup_file {
     const char *path;
     struct snapshot_info info;
-    uint64_t origin;              /* of its cluster's lineage */
-    bool has_sha256;              /* and it matches: in FILE.sha256, or at the end of the file */
-    struct statemachine *sm;      /* only to be read */
-    struct moment oldest, latest; /* of its history */
-    char message[BACKUP_MESSAGE_MAX]; /* after an error: what is wrong, and what to do */
-    /* After an error in the contents, the same without the path and the advice, such as "is cut
-     * off at byte 512"; otherwise "". */
+    /* The id of the first cluster that held this data, before any restore or recovery. */
+    uint64_t origin;
+    /* True if a SHA-256 was found, in FILE.sha256 or at the end of the file, and has matched. */
+    bool has_sha256;
+    /* Gives access to the backup's keys and history.  Never write to it. */
+    struct statemachine *sm;
+    /* The first and the last revision that can be read from the backup, with their times. */
+    struct moment oldest, latest;
+    char message[BACKUP_MESSAGE_MAX]; /* After an error, says what is wrong and what to do. */
+    /* If the error is in the backup's contents, this is a short form of `message` without the path
+     * and the advice, such as "is cut off at byte 512".  Otherwise it is empty. */
     char fault[STORAGE_MESSAGE_MAX];
     struct snapshot_file file;
 };
 
-/* The one check of a backup: `backup`, `doctor`, `restore` and `export` all accept the same files.
- * Verifies all of the file first.  Borrows `path`.  ERR_CORRUPT: it is damaged, or no backup;
- * ERR_FOREIGN: it is from etcd, or from another version; ERR_IO: it cannot be read. */
+/* Verifies the whole file, and opens it.  `path` must stay valid while *out is in use.  On failure,
+ * out->message explains the error, which is one of these:
+ *   ERR_CORRUPT  the file is damaged, or is not a backup
+ *   ERR_FOREIGN  it is a snapshot of etcd, an export, compressed, or from another version
+ *   ERR_IO       it cannot be read */
 MUST_CHECK enum err backup_file_open(const char *path, struct backup_file *out);
-void backup_file_close(struct backup_file *backup); /* also after an error */
-/* Prints the message of that error, and returns the exit status. */
+/* Call this even if backup_file_open has failed. */
+void backup_file_close(struct backup_file *backup);
+/* Prints backup->message to standard error, and returns the program's exit status for `err`. */
 int backup_file_fail(const struct backup_file *backup, enum err err);
 
-/* The part of that check that needs only the log index and term of a backup, which a node announces
- * before it sends the file.  Returns NULL, or the fault. */
+/* Checks that a cluster could be restored from a backup with this last log index and term.  A node
+ * announces both before it sends a backup, so a useless download can be refused early.  Returns
+ * NULL if they are valid, and otherwise a text that describes the fault. */
 const char *backup_file_check_index(uint64_t index, uint64_t term);
 
-/* Reads only the beginning of the file, and so does not notice damage further on.  False: it cannot
- * be read, or does not begin like a backup in a format that this program knows. */
+/* Reads the timeline and the revision from the beginning of a backup, without verifying the rest.
+ * Returns false if the file cannot be read, or does not begin like a backup in a format that this
+ * program knows. */
 bool backup_file_read_position(const char *path, struct backup_position *out);
-/* False only if the file is absent, or certainly no backup of any release.  So it is true for a
- * damaged backup, and for a file that this user may not read. */
+/* Returns false only if the file is absent, or is certainly not a backup of any release.  So it
+ * returns true for a damaged backup, and for a file that this user may not read. */
 bool backup_file_may_be_backup(const char *path);
 
-/* The revision that --at means in this backup; NULL: its latest.  ERR_BAD_REQUEST: it is no WHEN,
- * or the backup does not cover it. */
+/* Finds the revision of this backup that `at`, the value of --at, refers to.  If `at` is NULL, that
+ * is the backup's latest revision.  Returns ERR_BAD_REQUEST if `at` is not a revision, a time or an
+ * age, or lies outside the backup's history. */
 MUST_CHECK enum err backup_file_revision(struct backup_file *backup, const char *at,
                                          uint64_t *revision);
 

@@ -1,9 +1,9 @@
-/* backup_folder.h - a directory of backups that are named after their time, such as
+/* backup_folder.h - manages a directory of backups that are named after their time, such as
  * holdfast-20261225T093000.123Z.backup, so that their names sort by age.
  *
- * This module knows which files make up a backup.  Which backups to keep is decided in
- * backup_rotation.h.  Files with other names, and anything but regular files, are never touched.
- * Functions that return an int return 0 or an errno. */
+ * A backup consists of that file and a checksum file with the suffix .sha256.  Files with other
+ * names, and anything but regular files, are never touched.  backup_rotation.h decides which
+ * backups to keep.  Functions that return an int return 0 on success, or an errno value. */
 #ifndef HOLDFAST_BACKUP_FOLDER_H
 #define HOLDFAST_BACKUP_FOLDER_H
 
@@ -14,24 +14,26 @@
 enum { BACKUP_NAME_MAX = 64 };
 
 struct stored_backup {
-    char name[BACKUP_NAME_MAX]; /* without the folder */
-    bool is_readable;           /* false: `position` is not known */
+    char name[BACKUP_NAME_MAX]; /* The file name, without the directory. */
+    bool is_readable;           /* True if `position` could be read from the file. */
     struct backup_position position;
 };
 
-/* The name for a backup that begins at `now_ms`, on the wall clock. */
+/* Writes to `out` the file name for a backup that begins at the wall-clock time `now_ms`. */
 int backup_folder_new_name(uint64_t now_ms, char out[BACKUP_NAME_MAX]);
 
-/* Lists the finished backups, the latest name first.  Reads only the first block of each.  The
- * caller frees *out. */
+/* Lists the finished backups in `folder`, sorted by name with the newest first.  It reads only the
+ * first block of each file.  The caller frees *out. */
 int backup_folder_list(const char *folder, struct stored_backup **out, size_t *n);
 
-/* Deletes all files of one backup. */
+/* Deletes the backup `name` and its checksum file.  A missing file is not an error. */
 int backup_folder_remove(const char *folder, const char *name);
-/* Prints a space and a shell word that names all files of one backup, for an `rm` command. */
+/* Prints a space and a shell pattern that matches the backup `name` and its checksum file, for use
+ * in an `rm` command that is suggested to the user. */
 void backup_folder_print_files(FILE *out, const char *folder, const char *name);
 
-/* Deletes what killed backups have left.  No other backup may be writing to the folder. */
+/* Deletes the temporary files that interrupted backups have left.  The caller must make sure that
+ * no other backup is writing to the folder. */
 int backup_folder_remove_unfinished(const char *folder);
 
 #endif

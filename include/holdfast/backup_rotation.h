@@ -1,10 +1,14 @@
-/* backup_rotation.h - decides which old backups a new one may take the place of.  No I/O.
+/* backup_rotation.h - decides which old backups `holdfast backup --keep` may delete after it has
+ * made a new one.  It does no I/O.
  *
  * Age alone is not enough.  A cluster that has lost all its disks starts again empty, and a week of
- * its daily backups would push out every backup that has data.  So a new backup displaces only
- * backups that it continues: those of its own timeline, up to its own revision.  A restored or
- * recovered cluster keeps its ancestor's timeline and jumps to a higher revision, so it continues
- * the ancestor's backups.  A cluster that began empty has a new timeline. */
+ * its daily backups would push out every backup that has data.  So an old backup may be deleted
+ * only if the new one continues its history: both are on the same timeline, and the old revision is
+ * not higher than the new one.
+ *
+ * A timeline is the id of one sequence of revisions.  A cluster that begins empty gets a new
+ * timeline.  A restored or recovered cluster keeps the timeline of the old cluster and skips to a
+ * higher revision, so its backups do replace the old cluster's. */
 #ifndef HOLDFAST_BACKUP_ROTATION_H
 #define HOLDFAST_BACKUP_ROTATION_H
 
@@ -12,19 +16,22 @@
 #include <holdfast/backup_folder.h>
 
 enum backup_fate {
-    BACKUP_RECENT,  /* kept as one of the newest */
-    BACKUP_EXPIRED, /* to be deleted */
-    /* The others are protected: kept at any age, and not counted among the newest. */
+    BACKUP_RECENT,  /* The backup is kept, because it is one of the newest. */
+    BACKUP_EXPIRED, /* The backup is to be deleted. */
+    /* The remaining values protect a backup: it is kept at any age, and does not count toward the
+     * number given with --keep. */
     BACKUP_OTHER_TIMELINE,
     BACKUP_LATER_REVISION,
-    BACKUP_UNREADABLE, /* it may be from a later release, or belong to another user */
+    BACKUP_UNREADABLE, /* The file may be from a later release, or belong to another user. */
 };
 
-/* BACKUP_EXPIRED if `newest` continues `old`; otherwise the reason why `old` is protected. */
+/* Returns BACKUP_EXPIRED if the backup at `newest` continues the history of the one at `old`, so
+ * that the old one is no longer needed.  Otherwise returns the reason to protect the old one. */
 enum backup_fate backup_rotation_compare(struct backup_position old, struct backup_position newest);
 
-/* Fills `fates`, one for each of the `n` backups, which are ordered as by backup_folder_list.
- * `newest` was just made, and may be among them.  `keep` is at least 1, and includes `newest`. */
+/* Sets fates[i] for each of the `n` backups, which must be sorted by name with the newest first.
+ * `newest` is the backup that was just made, and may be in the list.  `keep` is the number of
+ * backups to keep, including `newest`, and is at least 1. */
 void backup_rotation_decide(const struct stored_backup *backups, size_t n,
                             const struct stored_backup *newest, uint64_t keep,
                             enum backup_fate *fates);

@@ -1,8 +1,8 @@
-/* connect.h - how the commands reach a cluster, and with which credentials.
+/* connect.h - finds the nodes and the credentials with which a command reaches a cluster.
  *
- * Each setting comes from a flag, else from the environment, else from the user's profile
- * (~/.config/holdfast).  The profile describes one cluster: it is used only if the nodes are named
- * nowhere else, so that its token never goes to another cluster. */
+ * Each setting comes from a flag, else from the environment, else from the user's profile, the file
+ * ~/.config/holdfast.  The profile describes one cluster.  It is ignored if a flag or the
+ * environment names the nodes, so that its token never goes to another cluster. */
 #ifndef HOLDFAST_CONNECT_H
 #define HOLDFAST_CONNECT_H
 
@@ -11,11 +11,13 @@
 
 struct connect {
     const char *endpoints, *cacert, *cert, *key, *token_file;
-    const char *token; /* from the environment, or read from the file */
+    const char *token; /* The token itself, from $HOLDFAST_TOKEN or read from `token_file`. */
     bool insecure, only_endpoints;
 };
 
-/* Rows of a table of flags for `member`, a struct connect in `type`. */
+/* CONNECT_FLAGS expands to the connection flags, for use in a command's table of flags.  `type` is
+ * the struct that the table fills, `member` is its field of type struct connect, and `set` is the
+ * value for the `groups` of each flag. */
 #define CONNECT_TEXT(type, member, set, name, argument, help)                                      \
     {                                                                                              \
         name, argument, help, flag_text, .at = offsetof(type, member), .groups = set               \
@@ -35,11 +37,13 @@ struct connect {
             .at = offsetof(type, member.insecure), .groups = set                                   \
     }
 
-/* Opens a handle.  Fills in settings not given by flags; these strings live until the process
- * exits.  COMMAND_OK, or the exit status after an error message. */
+/* Fills in the settings of `connect` that no flag has given, copies them to `options`, and opens a
+ * client handle.  The strings that it fills in live until the process exits.  Returns COMMAND_OK,
+ * or prints an error and returns the exit status. */
 int connect_open(struct connect *connect, struct holdfast_options *options, struct holdfast **out);
 
-/* Whether another kind of server has answered: it has neither our paths nor our errors. */
+/* Returns true if the response came from a server other than Holdfast: it is a 404 without one of
+ * Holdfast's error codes. */
 bool connect_is_foreign(const struct holdfast_result *result);
 #define CONNECT_FOREIGN_HINT                                                                       \
     "check --endpoints; if that is etcd, use etcdctl, or copy its data with holdfast etcd-import"

@@ -1,5 +1,6 @@
-/* tools.h - the subcommands that work on files: data directories, keys, certificates.  Each takes
- * argv[0] as its own name and returns the exit status of the program. */
+/* tools.h - the entry points of the operator's subcommands, such as `holdfast doctor`.  Each
+ * function is called like main, with the subcommand's name in argv[0], and returns the program's
+ * exit status. */
 #ifndef HOLDFAST_TOOLS_H
 #define HOLDFAST_TOOLS_H
 

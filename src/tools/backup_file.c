@@ -1,4 +1,7 @@
-/* backup_file.c - verifies and opens a backup for backup, restore, doctor and export. */
+/* backup_file.c - verifies a backup file, and opens it as a state machine that can only be read.
+ *
+ * It first recognizes files that users confuse with a backup, such as a snapshot of etcd, to give
+ * specific advice.  Then it verifies the contents and the SHA-256. */
 #include <holdfast/backup_file.h>
 
 #include <holdfast/backup_checksums.h>
@@ -33,12 +36,13 @@ __attribute__((format(printf, 3, 4))) static enum err fail(struct backup_file *b
     return err;
 }
 
-/* ---- verifying */
+/* ---- Verifying a backup */
 
-/* Raft counts to 2^62, and the restored cluster must be able to continue. */
+/* Raft indexes and terms end at 2^62.  A backup may have used only half of that range, so that the
+ * restored cluster has room to continue. */
 #define INDEX_OR_TERM_MAX (UINT64_C(1) << 61)
 
-/* By gzip, zstd, xz or bzip2. */
+/* Returns true if `head` begins with the magic number of gzip, zstd, xz or bzip2. */
 static bool is_compressed(const unsigned char *head)
 {
     static const char *const starts[] = { "\x1f\x8b", "\x28\xb5\x2f\xfd", "\3757zXZ", "BZh" };
@@ -48,9 +52,11 @@ static bool is_compressed(const unsigned char *head)
     return false;
 }
 
+/* Refuses a file that is obviously something other than a backup, and says what to do with it. */
 static enum err check_kind(struct backup_file *backup)
 {
-    enum { MAGIC_AT = 16, MAGIC_SIZE = 4 }; /* in a file of bbolt, etcd's database */
+    /* A file of bbolt, etcd's database, has its magic number at this offset. */
+    enum { MAGIC_AT = 16, MAGIC_SIZE = 4 };
     static const char export_start[] = "{\"key";
     unsigned char head[MAGIC_AT + MAGIC_SIZE] = { 0 };
     struct stat status;
@@ -82,6 +88,8 @@ static enum err check_kind(struct backup_file *backup)
     return lmdb_version_check_file(backup->path, backup->message);
 }
 
+/* Compares the file with the SHA-256 in FILE.sha256.  If that file is missing, it uses the SHA-256
+ * that ends a backup saved through etcd's API.  A backup that has neither passes. */
 static enum err check_sha256(struct backup_file *backup)
 {
     char wanted[SHA256_TEXT_MAX], found[SHA256_TEXT_MAX];
@@ -137,7 +145,8 @@ static enum err check_contents(struct backup_file *backup)
 }
 
 struct hashing {
-    struct backup_file backup; /* a copy, with its own message */
+    /* A copy for the hashing thread, so that the two threads do not write to the same `message`. */
+    struct backup_file backup;
     enum err err;
 };
 
@@ -148,8 +157,9 @@ static void *run_hashing(void *arg)
     return NULL;
 }
 
-/* Both checks take about as long, so they run in parallel.  A fault in the contents is reported
- * first, because its message has the place. */
+/* Verifies the contents and the SHA-256.  The two checks take about the same time, so they run in
+ * parallel.  If both fail, the fault in the contents is reported, because its message says where
+ * the damage is. */
 static enum err check_file(struct backup_file *backup)
 {
     struct hashing hashing = { *backup, OK };
@@ -165,7 +175,7 @@ static enum err check_file(struct backup_file *backup)
                                           : fail(backup, hashing.err, "%s", hashing.backup.message);
 }
 
-/* ---- opening */
+/* ---- Opening a verified backup */
 
 static enum err load(struct backup_file *backup)
 {
@@ -199,9 +209,10 @@ int backup_file_fail(const struct backup_file *backup, enum err err)
                         backup->message, err == ERR_CORRUPT ? "; nothing was changed" : "");
 }
 
-/* ---- its position */
+/* ---- Reading only the beginning of a backup */
 
-/* The table `meta` comes first in a backup.  ERR_NOT_FOUND stops the decoder behind it. */
+/* Takes the timeline and the revision from the rows of the table `meta`, which comes first in a
+ * backup.  At the first row of another table, it returns ERR_NOT_FOUND to stop the decoder. */
 static enum err take_position(void *arg, const struct stream_row *row)
 {
     struct backup_position *position = arg;
@@ -218,9 +229,12 @@ static enum err take_position(void *arg, const struct stream_row *row)
 bool backup_file_read_position(const char *path, struct backup_position *out)
 {
     struct row_decoder decoder = { .take = take_position, .arg = out };
-    unsigned char bytes[ROW_STREAM_ALIGNMENT]; /* so no read goes past the end of the stream */
+    /* The length of the backup's rows is a multiple of this size.  So no read includes the SHA-256
+     * that may follow them, which the decoder would reject. */
+    unsigned char bytes[ROW_STREAM_ALIGNMENT];
     enum err err = OK;
-    *out = (struct backup_position){ .revision = 1 }; /* a state without writes lacks that row */
+    /* A state that was never written to has no `revision` row, and is at revision 1. */
+    *out = (struct backup_position){ .revision = 1 };
     int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     if (fd < 0)
         return false;
@@ -242,8 +256,6 @@ bool backup_file_may_be_backup(const char *path)
     return !is_read || memcmp(head, ROW_STREAM_MAGIC, sizeof head) == 0;
 }
 
-/* ---- its history */
-
 enum err backup_file_revision(struct backup_file *backup, const char *at, uint64_t *revision)
 {
     char why[WHY_MAX];
@@ -254,7 +266,8 @@ enum err backup_file_revision(struct backup_file *backup, const char *at, uint64
     enum err err = statemachine_resolve(backup->sm, when, clock_wall_ms(), &found);
     *revision = found.revision;
     const char *latest = MOMENT_TEXT(backup->latest);
-    /* The file does not say how long its last revision stayed current, so this is no error. */
+    /* --at names a time after the backup's last change.  The backup does not record whether the
+     * cluster had further changes by that time, so this is a warning and not an error. */
     if (err == OK && (when.kind == WHEN_TIME || when.kind == WHEN_AGE) &&
         found.revision == backup->latest.revision)
         fprintf(stderr,

@@ -1,4 +1,5 @@
-/* backup_folder.c - names, lists and deletes the backups in a directory. */
+/* backup_folder.c - names, lists and deletes the backups in a directory.  A file counts as a backup
+ * only if its name matches NAME_PATTERN, so the user's other files are safe. */
 #include <holdfast/backup_folder.h>
 
 #include <holdfast/backup_checksums.h>
@@ -30,7 +31,8 @@ int backup_folder_new_name(uint64_t now_ms, char out[BACKUP_NAME_MAX])
     return 0;
 }
 
-/* Writes FOLDER/NAMESUFFIX to `path`, and returns whether that is a regular file. */
+/* Builds the path of the file `name` plus `suffix` in `folder`.  Returns true if a regular file
+ * exists at that path. */
 static bool find_file(char path[SUMS_PATH_MAX], const char *folder, const char *name,
                       const char *suffix)
 {
@@ -38,8 +40,6 @@ static bool find_file(char path[SUMS_PATH_MAX], const char *folder, const char *
     return snprintf(path, SUMS_PATH_MAX, "%s/%s%s", folder, name, suffix) < SUMS_PATH_MAX &&
            lstat(path, &found) == 0 && S_ISREG(found.st_mode);
 }
-
-/* ---- listing */
 
 static int is_backup(const struct dirent *entry)
 {
@@ -74,15 +74,13 @@ int backup_folder_list(const char *folder, struct stored_backup **out, size_t *n
     return 0;
 }
 
-/* ---- deleting */
-
 static int remove_file(const char *folder, const char *name, const char *suffix)
 {
     char path[SUMS_PATH_MAX];
     return !find_file(path, folder, name, suffix) || unlink(path) == 0 ? 0 : errno;
 }
 
-/* The checksum file goes first, so that it is never left without its backup. */
+/* The checksum file is deleted first, so that a crash cannot leave it behind without its backup. */
 int backup_folder_remove(const char *folder, const char *name)
 {
     int code = remove_file(folder, name, ".sha256");
@@ -95,7 +93,8 @@ void backup_folder_print_files(FILE *out, const char *folder, const char *name)
     fprintf(out, "/%s*", name);
 }
 
-/* A partial download, or the temporary name of a checksum file (file_write_whole). */
+/* Matches the files that an interrupted backup leaves: a partial download, or the temporary file in
+ * which file_write_whole prepares the checksum file. */
 static int is_unfinished(const struct dirent *entry)
 {
     return fnmatch(NAME_PATTERN ".part", entry->d_name, 0) == 0 ||

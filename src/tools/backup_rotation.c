@@ -1,4 +1,5 @@
-/* backup_rotation.c - the rule of `holdfast backup --keep`; backup_rotation.h explains it. */
+/* backup_rotation.c - decides which old backups `holdfast backup --keep` deletes.  Only backups
+ * whose history the new backup continues may be deleted, and of those the newest are kept. */
 #include <holdfast/backup_rotation.h>
 
 #include <string.h>
@@ -10,8 +11,9 @@ enum backup_fate backup_rotation_compare(struct backup_position old, struct back
     return old.revision > newest.revision ? BACKUP_LATER_REVISION : BACKUP_EXPIRED;
 }
 
-/* A name that is later than the newest backup's comes from a clock that was wrong then, or is wrong
- * now.  The recent backups may be on either side, so `keep` applies to each side separately. */
+/* Backups are named after their time.  If a name is later than that of the backup just made, the
+ * clock was wrong when that file was written, or is wrong now.  The truly recent backups may then
+ * sort before or after the new one, so `keep` applies to both groups separately. */
 void backup_rotation_decide(const struct stored_backup *backups, size_t n,
                             const struct stored_backup *newest, uint64_t keep,
                             enum backup_fate *fates)

@@ -1,5 +1,6 @@
-/* connect.c - collects the connection settings of a command from flags, environment and profile, in
- * that order of precedence; reads the token; and opens the client handle. */
+/* connect.c - collects a command's connection settings, reads its token, and opens the client
+ * handle.  Flags take precedence over the environment, and the environment over the user's profile
+ * (~/.config/holdfast). */
 #include <holdfast/connect.h>
 
 #include <holdfast/blob.h>
@@ -14,11 +15,11 @@
 
 enum { PATH_SIZE_MAX = 4096, TOKEN_FILE_MAX = 4096, KEY_FILE_MAX = 64 * 1024 };
 
-/* ---- the profile */
+/* ---- Reading the profile, the user's file of default connection settings */
 
 struct profile {
     struct connect connect;
-    char folder[PATH_SIZE_MAX]; /* where relative paths begin */
+    char folder[PATH_SIZE_MAX]; /* The profile's directory, where its relative paths start. */
 };
 
 static const struct flag profile_settings[] = {
@@ -26,7 +27,8 @@ static const struct flag profile_settings[] = {
     { .name = NULL },
 };
 
-/* $XDG_CONFIG_HOME/holdfast, else ~/.config/holdfast. */
+/* Builds the path of the profile, and returns true if that file exists.  The path is
+ * $XDG_CONFIG_HOME/holdfast, or ~/.config/holdfast without that variable. */
 static bool find_profile(char folder[PATH_SIZE_MAX], char path[PATH_SIZE_MAX])
 {
     const char *config = getenv("XDG_CONFIG_HOME"), *home = getenv("HOME");
@@ -70,7 +72,7 @@ static bool set_from_profile(void *arg, const char *where, const char *name, con
     return reject(why, "%.200s: %s: %.400s", where, name, reason);
 }
 
-/* ---- merging the sources */
+/* ---- Merging the flags, the environment and the profile */
 
 static const char *variable(const char *name)
 {
@@ -84,8 +86,9 @@ static void fill(const char **setting, const char *value)
         *setting = value;
 }
 
-/* Fills the unset fields of `connect` from `from`.  A certificate and its key go together, and so
- * do a token and the file that holds it. */
+/* Fills the unset fields of `connect` from `from`.  A certificate and its key must come from the
+ * same source, so neither is copied if `connect` has one of them.  The same holds for the token and
+ * the token file. */
 static void fill_all(struct connect *connect, const struct connect *from)
 {
     bool own = connect->cert != NULL || connect->key != NULL;
@@ -99,8 +102,8 @@ static void fill_all(struct connect *connect, const struct connect *from)
     connect->insecure = connect->insecure || from->insecure;
 }
 
-/* The first line of the file that is neither empty nor a comment: it may be a server's file of root
- * tokens. */
+/* Reads the token from the first line of the token file that is neither empty nor a comment.  So a
+ * server's file of root tokens, which may have comments and several tokens, works here too. */
 static bool read_token(struct connect *connect, char *why)
 {
     static char text[TOKEN_FILE_MAX + 1];
@@ -117,6 +120,8 @@ static bool read_token(struct connect *connect, char *why)
     return line[0] != '\0' || reject(why, "%s holds no token", connect->token_file);
 }
 
+/* The client library loads the private key itself.  This reads the file only to get the checks and
+ * the error messages of secret_file_read. */
 static bool check_key(const char *path, char *why)
 {
     char *text = memory_new(KEY_FILE_MAX + 1);

@@ -1,7 +1,7 @@
-/* keygen.c - holdfast keygen: the key that nodes use to authenticate each other.
+/* keygen.c - `holdfast keygen` generates the shared key with which nodes authenticate each other.
  *
- * A key file has one or two lines.  A node uses the first key and accepts both, so that the key of
- * a running cluster can be changed. */
+ * A key file has one or two lines, each with a key.  A node connects with the first key and accepts
+ * both, so that the key of a running cluster can be changed. */
 #include <holdfast/base64.h>
 #include <holdfast/blob.h>
 #include <holdfast/clock.h>
@@ -30,7 +30,7 @@ static const struct usage usage = {
     .arguments_max = 1,
 };
 
-/* "hfk1_", the key, and a newline. */
+/* Writes one line of a key file to `out`: "hfk1_", a random key in base64, and a newline. */
 static void make_key(char out[KEY_LINE_MAX])
 {
     unsigned char key[KEY_BYTES];

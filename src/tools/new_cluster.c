@@ -1,4 +1,8 @@
-/* new_cluster.c - the flags and checks that restore and recover share. */
+/* new_cluster.c - the flags and the clock check that `holdfast restore` and `holdfast recover`
+ * share.
+ *
+ * Both commands accept all flags of the server, plus the few in `own_flags`.  Those few are taken
+ * out of argv first, and the server's parser reads the rest. */
 #include "new_cluster.h"
 
 #include <holdfast/clock.h>
@@ -25,7 +29,8 @@ static const struct flag own_flags[] = {
     { .name = NULL },
 };
 
-/* Only whole names, because a shortened one may mean an option of the server. */
+/* Returns the flag of `own_flags` that `word` names, or NULL.  It accepts only full names, because
+ * an abbreviation may mean an option of the server. */
 static const struct flag *find_own(unsigned groups, const char *word, const char **value)
 {
     const struct flag *flag = word[0] == '-' ? flags_find(own_flags, groups, word, value) : NULL;
@@ -33,7 +38,8 @@ static const struct flag *find_own(unsigned groups, const char *word, const char
     return flag != NULL && strcspn(name, "=") == strlen(flag->name) ? flag : NULL;
 }
 
-/* Takes them out of the arguments. */
+/* Reads the flags of `own_flags` into *out, and removes them from argv.  Prints an error and
+ * returns false if a value is missing or invalid. */
 static bool take_own(unsigned groups, int *argc, char **argv, struct new_cluster_flags *out)
 {
     char why[WHY_MAX] = "a value is missing";
@@ -63,7 +69,8 @@ int new_cluster_read_flags(const struct usage *usage, int *argc, char **argv,
     if (!take_own(usage->groups, argc, argv, flags))
         return COMMAND_USAGE;
     int status = options_read(usage, argc, argv, options);
-    if (status == COMMAND_OK) { /* after --help */
+    /* options_read has printed the text of --help, which lacks the flags of `own_flags`. */
+    if (status == COMMAND_OK) {
         putchar('\n');
         flags_print(stdout, own_flags, usage->groups, true);
     }

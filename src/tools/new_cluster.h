@@ -1,5 +1,9 @@
-/* new_cluster.h - what restore and recover share: flags that the server does not have, and the
- * check of the revision that the new cluster will jump to. */
+/* new_cluster.h - the flags and the clock check that `holdfast restore` and `holdfast recover`
+ * share.
+ *
+ * Both commands create a new cluster from old data.  The old cluster may have issued later
+ * revisions than that data has, and the new cluster must not repeat them.  So its revision jumps
+ * ahead, to a number that is computed from the wall clock. */
 #ifndef TOOLS_NEW_CLUSTER_H
 #define TOOLS_NEW_CLUSTER_H
 
@@ -8,17 +12,22 @@
 #include <holdfast/when.h>
 
 struct new_cluster_flags {
-    const char *at;           /* restore; NULL: not given */
-    const char *from_cluster; /* recover; the same */
-    uint64_t min_revision;    /* 0: not given */
-    bool yes;                 /* recover */
+    const char *at; /* The value of --at, or NULL.  Only restore has this flag. */
+    /* The value of --from-cluster, or NULL.  Only recover has this flag. */
+    const char *from_cluster;
+    uint64_t min_revision; /* The value of --min-revision, or 0 if it was not given. */
+    bool yes;              /* True if recover should not ask for confirmation. */
 };
 
-/* options_read, for a command that also takes these flags, by the groups of `usage`. */
+/* Reads the server's options into `options`, and the command's own flags into `flags`.
+ * usage->groups selects the flags of restore or of recover.  Returns COMMAND_CONTINUE if the
+ * command should run, or the exit status after --help or a usage error. */
 int new_cluster_read_flags(const struct usage *usage, int *argc, char **argv,
                            struct options *options, struct new_cluster_flags *flags);
 
-/* False after an error message: this machine's clock gives no safe revision. */
+/* Checks that this machine's clock is good enough to compute the new cluster's first revision.
+ * `latest` is the old data's last revision with its time.  If the clock is behind or absurdly far
+ * ahead, and `min_revision` is 0, it prints an error and returns false. */
 bool new_cluster_check_jump(struct moment latest, uint64_t min_revision);
 
 #endif

@@ -1,5 +1,6 @@
-/* offline.c - finds a node's directory from --data-dir and --id, and turns a crash inside LMDB,
- * caused by a damaged file, into a message.  For inspect and doctor. */
+/* offline.c - helps `holdfast inspect` and `holdfast doctor` to read a node's files directly.  It
+ * finds the node's directory from --data-dir and --id.  It also turns a crash inside LMDB, which a
+ * damaged file can cause, into a message. */
 #include "offline.h"
 
 #include <holdfast/blob.h>
@@ -20,10 +21,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* ---- directories */
+/* ---- Finding a node's directory */
 
-/* A Holdfast directory, even if damaged: it has the lock file, an unfinished restore or an
- * environment.  If it may not be searched, its name is copied to `denied`. */
+/* Returns true if `path` is a node's directory, even a damaged one: any one of a node's files is
+ * enough.  If this user may not search the directory, its path is copied to `denied`. */
 static bool is_node(const char *path, char denied[OPTION_PATH_MAX])
 {
     static const char *const signs[] = { "LOCK", RESTORING_FILE, "log/data.mdb", "state/data.mdb" };
@@ -49,6 +50,8 @@ static bool join(char out[OPTION_PATH_MAX], const char *path, const char *name)
     return snprintf(out, OPTION_PATH_MAX, "%s/%s", path, name) < OPTION_PATH_MAX;
 }
 
+/* Finds the only node directory inside `data_dir`.  Prints an error and returns false if there are
+ * several, or none. */
 static bool find_only(const char *data_dir, char out[OPTION_PATH_MAX])
 {
     char names[512] = "", path[OPTION_PATH_MAX], denied[OPTION_PATH_MAX] = "";
@@ -108,7 +111,7 @@ bool offline_find_directory(const char *data_dir, const char *id, char out[OPTIO
            (data_directory_act_as_owner(out, message) == OK || print_failure("%s", message));
 }
 
-/* ---- files that cannot be read */
+/* ---- Catching the crash that a damaged file causes inside LMDB */
 
 static char *guard_line;
 

@@ -1,17 +1,23 @@
-/* offline.h - what inspect and doctor share: finding a node's directory, and what happens
- * when a file is too damaged to be read. */
+/* offline.h - helps `holdfast inspect` and `holdfast doctor` to read a node's files directly: it
+ * finds the node's directory, and catches the crash that a damaged file can cause. */
 #ifndef TOOLS_OFFLINE_H
 #define TOOLS_OFFLINE_H
 
 #include <holdfast/options.h>
 
-/* Finds the directory of node `id` in `data_dir`.  Without an id, that is `data_dir` itself or its
- * only node.  False after an error message, unless exactly one directory matches. */
+/* Writes to `out` the path of the directory of the node named `id` in `data_dir`.  If `id` is NULL,
+ * it takes `data_dir` itself if that is a node's directory, or else the only node inside it.
+ * Prints an error and returns false unless exactly one directory matches.
+ *
+ * A process that runs as root afterwards accesses files as the directory's owner. */
 bool offline_find_directory(const char *data_dir, const char *id, char out[OPTION_PATH_MAX]);
 
-/* From here on a SIGBUS or SIGSEGV, as LMDB gets from a file that is truncated or whose pages are
- * damaged, prints `line` to standard output and exits with status 1.  NULL: as before.  This is
- * for showing what is left of a damaged file; verify.h decides whether a state is sound. */
+/* LMDB can crash on a file that is truncated or has damaged pages.  After this call, a SIGBUS,
+ * SIGSEGV or SIGABRT prints `line` to standard output and exits with status 1.  Passing NULL
+ * restores the default handlers.
+ *
+ * Use this only to show what is left of a damaged file.  To decide whether a state is intact, use
+ * verify.h. */
 void offline_guard(const char *line);
 
 #endif

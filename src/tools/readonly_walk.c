@@ -1,5 +1,6 @@
-/* readonly_walk.c - scans a log or a state in a series of short read transactions (views).  A view
- * ends after a time limit or 1 MiB, and the next one resumes after the last entry or key. */
+/* readonly_walk.c - scans a log or a state in a series of short read transactions.  A transaction
+ * ends after 50 ms, or after 1 MiB if the caller buffers output.  The next one resumes after the
+ * last entry or key that was visited. */
 #include "readonly_walk.h"
 
 #include <holdfast/clock.h>
@@ -7,14 +8,20 @@
 
 #include <string.h>
 
+/* A scan ends its read transaction after this time, so that a running node can reuse the pages that
+ * it has freed meanwhile. */
 enum { VIEW_US = 50 * 1000 };
-enum { VIEW_BYTES = 1024 * 1024 }; /* if they are gathered to be printed */
+/* A caller with an `after_view` callback buffers its output during a read transaction.  Ending the
+ * transaction after this many bytes keeps that buffer small. */
+enum { VIEW_BYTES = 1024 * 1024 };
 
-/* What both walks need within a view. */
+/* Tracks the age and size of a scan's current read transaction. */
 struct view {
     struct walk *walk;
     uint64_t began_us;
     size_t bytes;
+    /* `paused` means that the transaction has reached its limit, and the scan goes on in a new one.
+     * `ended` means that the caller's callback has stopped the scan. */
     bool paused, ended;
 };
 
@@ -36,7 +43,8 @@ static void end_view(struct view *view)
         view->walk->after_view(view->walk->arg);
 }
 
-/* False: the view ends, or the walk. */
+/* Counts one visited item of size `bytes`, and returns true if the scan may go on in the same read
+ * transaction.  `wanted` is false if the caller's callback wants no more items. */
 static bool view_continues(struct view *view, bool wanted, size_t bytes)
 {
     view->ended = !wanted;
@@ -46,20 +54,23 @@ static bool view_continues(struct view *view, bool wanted, size_t bytes)
     return !view->ended && !view->paused;
 }
 
-/* ---- the log */
+/* ---- Scanning the log */
 
 struct log_walk {
     struct view view;
     walk_entry_fn *fn;
     raft_index next;
-    raft_term term; /* of the entry before, in this view */
+    /* The term of the entry before `next`, or 0 if the current transaction has not seen it. */
+    raft_term term;
 };
 
 static bool on_entry(void *arg, const struct readonly_entry *entry)
 {
     struct log_walk *log = arg;
     bool more = true;
-    if (entry->index >= log->next) { /* the previous entry is read only for its term */
+    /* Each transaction starts one entry early, only to learn that entry's term.  The callback gets
+     * only the entries from `next` on. */
+    if (entry->index >= log->next) {
         more = view_continues(&log->view, log->fn(log->view.walk->arg, entry, log->next, log->term),
                               entry->bytes.size);
         log->next = entry->index + 1;
@@ -74,7 +85,9 @@ enum err walk_log(struct walk *walk, raft_index first, walk_entry_fn *fn)
     enum err err = OK;
     while (err == OK && log.view.paused && !log.view.ended && (err = begin_view(&log.view)) == OK) {
         uint64_t base = 0;
-        /* Between two views the node may have trimmed the head, or replaced the tail. */
+        /* Since the last transaction, a running node may have dropped its oldest entries or
+         * replaced its newest ones.  So forget the previous term, and look up where the log begins
+         * now: `base` is the index of the last entry that was dropped. */
         log.term = 0;
         readonly_number(walk->readonly, "base_index", &base);
         if (log.next <= base + 1) {
@@ -88,13 +101,14 @@ enum err walk_log(struct walk *walk, raft_index first, walk_entry_fn *fn)
     return err;
 }
 
-/* ---- the state */
+/* ---- Scanning the state */
 
 struct state_walk {
     struct view view;
     readonly_item_fn *fn;
     struct slice prefix;
-    unsigned char key[KEY_SIZE_MAX]; /* the last one */
+    /* The last key visited; the next transaction resumes after it. */
+    unsigned char key[KEY_SIZE_MAX];
     size_t key_size;
 };
 
@@ -116,10 +130,11 @@ enum err walk_state(struct walk *walk, enum state_table table, struct slice pref
                                 .prefix = prefix };
     enum err err = OK;
     if (prefix.size > KEY_SIZE_MAX)
-        return OK; /* no key is this long */
+        return OK; /* No key can have such a long prefix. */
     while (err == OK && state.view.paused && !state.view.ended &&
            (err = begin_view(&state.view)) == OK) {
-        unsigned char from[KEY_SIZE_MAX]; /* state.key changes during the walk */
+        /* Start from a copy of the key, because on_item overwrites state.key during the scan. */
+        unsigned char from[KEY_SIZE_MAX];
         bool exclusive = state.key_size > 0;
         size_t size = exclusive ? state.key_size : prefix.size;
         slice_copy(from, slice_of(exclusive ? state.key : prefix.data, size));
@@ -138,7 +153,9 @@ enum err walk_statemachine(struct walk *walk, walk_page_fn *fn, void *arg)
     enum err err = OK;
     while (err == OK && !view.ended && (err = begin_view(&view)) == OK) {
         struct state_store *store = readonly_store(walk->readonly, &transaction);
-        if (sm == NULL || transaction != loaded) { /* a running node has flushed */
+        /* The state machine caches data from the file.  If a running node has written to the file
+         * since the last transaction, that cache is stale, so load a new state machine. */
+        if (sm == NULL || transaction != loaded) {
             statemachine_free(sm);
             sm = NULL;
             err = statemachine_new(store, &sm);
@@ -156,10 +173,11 @@ struct keys_walk {
     struct walk *walk;
     walk_key_fn *fn;
     struct list_query query;
-    struct blob *after; /* holds query.after */
+    struct blob *after; /* Owns the bytes of query.after, the last key visited. */
 };
 
-/* Reads each value separately, so that a damaged value does not hide the others. */
+/* Visits the next page of keys.  It lists the keys without their values, and then reads each value
+ * separately, so that one damaged value does not hide the other keys of the page. */
 static enum err read_keys(void *arg, struct statemachine *sm, bool *done)
 {
     struct keys_walk *keys = arg;

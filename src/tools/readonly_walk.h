@@ -1,7 +1,8 @@
-/* readonly_walk.h - iterates over a log or a state in short-lived views.
+/* readonly_walk.h - scans a node's log or state in a series of short LMDB read transactions.
  *
- * A view pins the pages of the environment, and a running node needs them back.  So results are
- * printed between two views: the reader of our output may be slow. */
+ * While a read transaction is open, a running node cannot reuse the pages that it frees, and its
+ * file grows.  So no transaction may stay open for long.  In particular, callers buffer their
+ * output and print it between two transactions, because printing to a pipe can block. */
 #ifndef TOOLS_READONLY_WALK_H
 #define TOOLS_READONLY_WALK_H
 
@@ -15,31 +16,39 @@
 
 struct walk {
     struct readonly *readonly;
-    void *arg;                                           /* of all callbacks */
-    void (*begin)(void *arg, struct readonly *readonly); /* a view begins; or NULL */
-    void (*after_view)(void *arg);                       /* after each view; or NULL */
+    void *arg; /* This is passed to every callback of the scan. */
+    /* If not NULL, this is called at the start of each read transaction. */
+    void (*begin)(void *arg, struct readonly *readonly);
+    /* If not NULL, this is called after each read transaction has ended.  Print output here. */
+    void (*after_view)(void *arg);
 };
 
-/* Returns false to end the walk.  `expected`: the next expected index; `term`: that of the entry
- * before, 0 if that is not known. */
+/* Receives one log entry, and returns false to end the scan.  `expected` is the index that the
+ * entry should have, so a higher index means that entries are missing.  `term` is the term of the
+ * previous entry, or 0 if that is not known. */
 typedef bool walk_entry_fn(void *arg, const struct readonly_entry *entry, raft_index expected,
                            raft_term term);
-/* From `first` on, or from the first entry that the log should hold. */
+/* Calls `fn` for each log entry from index `first` on.  If the node has already dropped that entry,
+ * the scan starts at the oldest entry that the log should still hold. */
 MUST_CHECK enum err walk_log(struct walk *walk, raft_index first, walk_entry_fn *fn);
 
-/* The rows of a table whose keys begin with `prefix`. */
+/* Calls `fn` for each row of `table` whose key begins with `prefix`, in key order. */
 MUST_CHECK enum err walk_state(struct walk *walk, enum state_table table, struct slice prefix,
                                readonly_item_fn *fn);
 
-/* Reads the next part of the state, about PAGE_BYTES_MAX, and sets *done after the last. */
+/* A callback that reads the next part of the state from `sm`, about PAGE_BYTES_MAX bytes.  It keeps
+ * its own position, and sets *done after the last part. */
 typedef enum err walk_page_fn(void *arg, struct statemachine *sm, bool *done);
-/* Calls `fn` once in each view, with a state machine that shows the state of that view. */
+/* Calls `fn` once per read transaction until `fn` sets *done or fails.  Each call gets a state
+ * machine that shows the state as of that transaction. */
 MUST_CHECK enum err walk_statemachine(struct walk *walk, walk_page_fn *fn, void *arg);
 
-/* Returns false to end the walk.  `is_damaged`: the value cannot be read, and is left out. */
+/* Receives one key, and returns false to end the scan.  If `is_damaged` is true, the value could
+ * not be read, and `item` has only the key and its metadata. */
 typedef bool walk_key_fn(void *arg, const struct kv_item *item, struct key_lease lease,
                          bool is_damaged);
-/* The live keys that begin with `prefix`, which has at most KEY_SIZE_MAX bytes. */
+/* Calls `fn` for each existing key that begins with `prefix`, in key order.  `prefix` may have at
+ * most KEY_SIZE_MAX bytes. */
 MUST_CHECK enum err walk_keys(struct walk *walk, struct slice prefix, walk_key_fn *fn);
 
 #endif

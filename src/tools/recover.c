@@ -1,5 +1,8 @@
-/* recover.c - holdfast recover: turns a stopped node into a new cluster of one after the majority
- * is lost, or when its damaged files are the only copy. */
+/* recover.c - `holdfast recover` turns a stopped node into a new cluster with one member.  It is
+ * the last resort after a majority is lost, or when the node's damaged files are the only copy.
+ *
+ * data_directory_recover does the work on the files.  This file explains to the operator what will
+ * be lost, and asks for confirmation before anything is changed. */
 #include "new_cluster.h"
 
 #include <holdfast/blob.h>
@@ -27,7 +30,7 @@
 struct dialogue {
     const char *path;
     const struct new_cluster_flags *flags;
-    char members[PEER_LIST_MAX]; /* the others */
+    char members[PEER_LIST_MAX]; /* Lists the old cluster's other members, separated by commas. */
     bool has_witness, confirmed;
 };
 
@@ -88,7 +91,9 @@ static void explain(const struct recovery *r)
            r->last);
 }
 
-/* The rows of src/statemachine/configuration.c. */
+/* Sets the bool at `arg` to whether the cluster has a witness, a voter that stores no data.  It is
+ * called for each row of the state's `meta` table.  The row `configuration` lists the members as
+ * text, and marks a witness with ",witness" (src/statemachine/configuration.c). */
 static bool find_witness(void *arg, struct slice key, struct slice text)
 {
     if (slice_equal(key, slice_text("configuration")))
@@ -111,6 +116,8 @@ static bool ask_confirmation(bool yes)
     return false;
 }
 
+/* data_directory_recover calls this after it has examined the files, and before it changes them.
+ * Returns true if the operator agrees to the recovery. */
 static bool confirm(void *arg, const struct recovery *found)
 {
     struct dialogue *dialogue = arg;
@@ -130,7 +137,9 @@ static bool confirm(void *arg, const struct recovery *found)
     return dialogue->confirmed;
 }
 
-/* If repeated, the commands overwrite neither the file nor newer values. */
+/* Prints the commands that rescue the intact keys of a node which cannot be recovered.  The
+ * commands are safe to run twice: `set -C` refuses to overwrite the saved file, and `mv` prevents a
+ * second import from overwriting newer values. */
 static void advise_export(const char *path, const char *name)
 {
     char message[STORAGE_MESSAGE_MAX];

@@ -1,8 +1,10 @@
-/* restore.c - holdfast restore: a data directory for one node of a new cluster, out of a backup.
+/* restore.c - `holdfast restore` creates, from a backup, the data directory of one node of a new
+ * cluster.
  *
- * All nodes compute the same cluster id, from their addresses, the backup's checksum and the flags
- * that affect the state.  So no node of the old cluster, nor one with another state, is mistaken
- * for one of them. */
+ * The operator runs it separately for each node, so the nodes cannot negotiate a cluster id.  Each
+ * computes the id from the members' addresses, the backup's checksum, and the flags that affect the
+ * restored data.  So nodes with the same data get the same id, and they refuse both the nodes of
+ * the old cluster and nodes that were restored differently. */
 #include "new_cluster.h"
 
 #include <holdfast/backup_file.h>
@@ -39,18 +41,22 @@ enum { FLUSH_BYTES = 8 * 1024 * 1024, FLUSH_POLL_US = 1000 };
 
 struct restore {
     struct restore_point point;
-    uint64_t keys;           /* at that point */
-    struct statemachine *sm; /* outlives the store, which may still have its batch */
+    uint64_t keys; /* The number of keys at the restored revision. */
+    /* Free this only after the state store is closed, because the store may still hold a batch of
+     * this state machine's changes. */
+    struct statemachine *sm;
 };
 
-/* ---- the state */
+/* ---- Taking the copied state back to the chosen revision */
 
 static void on_flushed(void *sm, struct state_job *job)
 {
     statemachine_flushed(sm, job);
 }
 
-/* The store would wait for space without end. */
+/* Writes the state machine's buffered changes to the state's file, and waits until they are
+ * durable.  On a full disk the store would wait for space forever, so this returns ERR_NO_SPACE
+ * instead. */
 static enum err flush(struct statemachine *sm, struct state_store *state)
 {
     struct state_stats stats;
@@ -66,7 +72,9 @@ static enum err flush(struct statemachine *sm, struct state_store *state)
     return OK;
 }
 
-/* Without its reserves of disk space, the restored node would start, but could not even delete. */
+/* Checks that the disk and the map size leave room for the space that a node reserves beyond its
+ * data, and prints an error if not.  Without that room the node would start, but could not even
+ * delete keys. */
 static bool has_reserves(const struct statemachine *sm, struct state_store *state)
 {
     struct state_stats stats;
@@ -79,6 +87,8 @@ static bool has_reserves(const struct statemachine *sm, struct state_store *stat
         SIZE_TEXT(needed_bytes));
 }
 
+/* data_directory_restore calls this with the copy of the backup.  It undoes the revisions after the
+ * chosen one, and flushes in between so that memory use stays bounded. */
 static enum err edit_state(void *arg, struct state_store *state)
 {
     struct restore *restore = arg;
@@ -96,7 +106,7 @@ static enum err edit_state(void *arg, struct state_store *state)
     return has_reserves(sm, state) ? OK : ERR_NO_SPACE;
 }
 
-/* ---- the directory */
+/* ---- Creating the data directory */
 
 static uint64_t new_cluster(uint64_t of_members, uint64_t of_file,
                             const struct restore_point *point)
@@ -154,7 +164,8 @@ static int make(const char *path, const struct options *options, struct node_con
     struct identity *identity = &config->identity;
     identity->lineage = lineage_next((struct lineage){ .origin = backup->origin },
                                      backup->latest.time_ms, clock_wall_ms());
-    /* A single node need not agree with others, so it can differ from its earlier restores. */
+    /* A cluster of one node need not agree on its id with other nodes.  So its id also includes the
+     * current time, and differs from that of an earlier restore of the same backup. */
     uint64_t unique = config->n_members == 1 ? identity->lineage.founded_ms : 0;
     identity->cluster =
         new_cluster(identity->cluster ^ unique, backup->info.checksum, &restore->point);
@@ -169,7 +180,7 @@ static int make(const char *path, const struct options *options, struct node_con
     return EXIT_STATUS_OK;
 }
 
-/* ---- the command */
+/* ---- Checking the flags, and running the command */
 
 static int check_options(const struct options *options)
 {
@@ -193,7 +204,8 @@ static bool is_age(const char *at)
     return at != NULL && when_parse(slice_text(at), &when, why) && when.kind == WHEN_AGE;
 }
 
-/* Verifies the backup, and chooses the point to restore. */
+/* Verifies the backup, and sets *point to the revision to restore.  Returns EXIT_STATUS_OK, or
+ * prints an error and returns the exit status. */
 static int open_backup(const char *file, const struct new_cluster_flags *flags, uint32_t n_members,
                        struct backup_file *backup, struct restore_point *point)
 {
@@ -227,12 +239,15 @@ static int run(struct options *options, const struct new_cluster_flags *flags, c
         return status;
     if (!server_first_members(options, &config, why))
         return usage_error("%s", why);
-    /* Verifying can take minutes.  If that is interrupted, the node must not start empty either. */
+    /* Mark the directory as being restored before verifying the backup, which can take minutes.  If
+     * the command is interrupted meanwhile, the mark keeps the node from starting with no data. */
     server_data_path(options, path, sizeof path);
     enum err err = data_directory_announce_restore(path, &announcement, message);
     if (err != OK)
         return refuse_directory(err, message);
-    file_user_suspend(); /* root may restore a file that the directory's owner cannot read */
+    /* Under root, files are now accessed as the directory's owner.  Switch back to root to read the
+     * backup, which that owner may not be allowed to read. */
+    file_user_suspend();
     status = open_backup(file, flags, config.n_members, backup, &restore.point);
     file_user_resume();
     if (status == EXIT_STATUS_OK)

@@ -1,5 +1,8 @@
-/* resume.c - holdfast resume: ends the fence of a node that has met a cluster which was recovered
- * or restored from its own (src/node/membership/split_guard.h). */
+/* resume.c - `holdfast resume` lets a fenced node take part in its old cluster again.
+ *
+ * A node is fenced, which means that it neither votes nor serves, after it has found a newer
+ * cluster that was recovered or restored from its own (src/node/membership/split_guard.h).  The
+ * node records that in the row SUPERSEDED_ROW of its log, and this command deletes the row. */
 #include <holdfast/command_line.h>
 #include <holdfast/data_directory.h>
 #include <holdfast/directory_identity.h>
@@ -23,8 +26,8 @@ static void clear_row(struct log_store *log)
     log->ops->submit(log, job);
 }
 
-/* `raft_addr` (META_TEXT_MAX bytes) receives the newer cluster's address, if the node is fenced.
- */
+/* Deletes the log's record that the node is fenced, if there is one.  The record holds the newer
+ * cluster's address, which is copied to `raft_addr` (META_TEXT_MAX bytes). */
 static enum err resume(const struct options *options, const char *path, char *raft_addr,
                        char *message)
 {

@@ -1,8 +1,8 @@
-/* cert_issue.c - holdfast cert init, issue and revoke: a certificate authority in a directory, and
- * what it signs.
+/* cert_issue.c - runs the subcommands init, issue and revoke of `holdfast cert`, which all use the
+ * private key of the certificate authority.
  *
- * Keys are EC P-256.  A certificate serves a node as well as a client: nodes are both to each
- * other. */
+ * All keys are EC P-256.  A node's certificate is valid for both server and client authentication,
+ * because nodes accept connections from each other and also open them. */
 #include "cert.h"
 
 #include <holdfast/clock.h>
@@ -33,9 +33,9 @@ const char *cert_reason(void)
     return reason != NULL ? reason : "unknown error";
 }
 
-/* ---- files */
+/* ---- Reading and writing PEM files */
 
-/* DIR/NAME.ENDING */
+/* Builds a path such as certs/db1.key.  For the current directory it leaves out "./". */
 static void cert_path(char out[CERT_PATH_MAX], const char *dir, const char *name,
                       const char *ending)
 {
@@ -45,7 +45,7 @@ static void cert_path(char out[CERT_PATH_MAX], const char *dir, const char *name
         snprintf(out, CERT_PATH_MAX, "%.3800s/%s.%s", dir, name, ending);
 }
 
-/* NULL if the file is missing or invalid. */
+/* Returns NULL if the file is missing or holds no certificate.  The caller frees the result. */
 static X509 *cert_read(const char *path)
 {
     FILE *file = fopen(path, "re");
@@ -55,7 +55,7 @@ static X509 *cert_read(const char *path)
     return certificate;
 }
 
-/* NULL with a message in `why`. */
+/* Reads a private key, which the caller frees.  Returns NULL with a message in `why` on failure. */
 static EVP_PKEY *read_key(const char *path, char *why)
 {
     char text[16 * 1024 + 1];
@@ -72,7 +72,8 @@ static EVP_PKEY *read_key(const char *path, char *why)
     return key;
 }
 
-/* Writes the contents of a memory BIO to a file. */
+/* Writes the contents of a memory BIO to a file, and frees the BIO even on failure.  An existing
+ * file is an error unless `replace` is true. */
 static bool write_bio(const char *path, BIO *bio, unsigned mode, bool replace, char *why)
 {
     char *text;
@@ -97,7 +98,8 @@ static bool write_certificate(const char *path, X509 *certificate, bool replace,
     return write_bio(path, bio, 0644, replace, why);
 }
 
-/* Loads the key from the file, or generates and stores a new key. */
+/* Returns the key in the file `path` if `existing` is true and the file exists, as for a renewal.
+ * Otherwise it generates a new key and writes it to `path`. */
 static EVP_PKEY *load_or_create_key(const char *path, bool existing, char *why)
 {
     if (existing && access(path, F_OK) == 0)
@@ -112,7 +114,7 @@ static EVP_PKEY *load_or_create_key(const char *path, bool existing, char *why)
     return key;
 }
 
-/* ---- certificates */
+/* ---- Filling in and signing certificates */
 
 static bool add_extension(X509 *certificate, X509 *issuer, int kind, const char *value)
 {
@@ -128,14 +130,17 @@ static bool set_serial(X509 *certificate)
 {
     unsigned char bytes[SERIAL_BYTES];
     random_bytes(bytes, sizeof bytes);
-    bytes[0] = (unsigned char)((bytes[0] & 0x7f) | 0x40); /* positive, and of fixed length */
+    /* Clear the top bit, because a serial number must be positive.  Set the next bit, so that all
+     * serial numbers have the same length. */
+    bytes[0] = (unsigned char)((bytes[0] & 0x7f) | 0x40);
     BIGNUM *number = BN_bin2bn(bytes, sizeof bytes, NULL);
     bool ok = number != NULL && BN_to_ASN1_INTEGER(number, X509_get_serialNumber(certificate));
     BN_free(number);
     return ok;
 }
 
-/* Sets everything but names and extensions.  Backdated an hour to allow for clock skew. */
+/* Sets the version, the serial number, the period of validity and the public key.  The period
+ * starts an hour ago, so that a machine whose clock is behind accepts the certificate too. */
 static bool set_basics(X509 *certificate, EVP_PKEY *key, uint64_t valid_ms)
 {
     time_t now = time(NULL);
@@ -159,7 +164,8 @@ static bool fill_authority(X509 *ca, const X509 *before, EVP_PKEY *key, uint64_t
     char name[64];
     uint32_t number;
     random_bytes(&number, sizeof number);
-    /* A unique name: two authorities with the same name are easily confused. */
+    /* The name gets a random number, because two authorities with the same name are easily
+     * confused.  A renewal keeps the name of the certificate `before` instead. */
     snprintf(name, sizeof name, "Holdfast CA %08x", number);
     return set_basics(ca, key, valid_ms) &&
            (before != NULL ? X509_set_subject_name(ca, X509_get_subject_name(before)) == 1
@@ -189,7 +195,7 @@ static bool fill_member(X509 *certificate, EVP_PKEY *key, X509 *ca, EVP_PKEY *ca
            X509_sign(certificate, ca_key, EVP_sha256()) > 0;
 }
 
-/* ---- holdfast cert init */
+/* ---- `holdfast cert init` creates or renews the authority */
 
 static bool make_authority(const struct cert_options *options, const char *crt,
                            const char *key_path, char *why)
@@ -241,9 +247,11 @@ int cert_init(const struct cert_options *options, const char *dir)
     return COMMAND_OK;
 }
 
-/* ---- holdfast cert issue */
+/* ---- `holdfast cert issue` signs a certificate for a node or a client */
 
-/* The hosts follow the name; a renewed certificate keeps its own, too. */
+/* Collects the hosts of the new certificate from argv, which holds NAME and then each HOST.  With
+ * --renew, the hosts of the old certificate `crt` are kept too.  A certificate with at least one
+ * HOST is for a node. */
 static bool read_names(const struct cert_options *options, int argc, char **argv, const char *crt,
                        struct cert_names *names, char *why)
 {
@@ -268,7 +276,8 @@ struct cert_authority {
     EVP_PKEY *key;
 };
 
-/* Must be closed after a failure, too. */
+/* Loads the authority's certificate and key from `dir`.  Call cert_close_authority afterwards, even
+ * if this fails. */
 static bool cert_open_authority(const char *dir, struct cert_authority *out, char *why)
 {
     char crt[CERT_PATH_MAX], key[CERT_PATH_MAX];
@@ -343,7 +352,7 @@ int cert_issue(const struct cert_options *options, int argc, char **argv)
     return COMMAND_OK;
 }
 
-/* ---- holdfast cert revoke */
+/* ---- `holdfast cert revoke` adds a certificate to the revocation list */
 
 static X509_CRL *read_list(const char *path)
 {
@@ -380,7 +389,8 @@ static bool sign_list(X509_CRL *list, X509 *ca, EVP_PKEY *key, ASN1_TIME *now)
     return ok;
 }
 
-/* Adds the certificate to the list in the file `crl`. */
+/* Adds the certificate to the revocation list in the file `crl`, and signs the list again.  If the
+ * file holds no list yet, it starts a new one. */
 static bool revoke_in(const struct cert_authority *ca, X509 *certificate, const char *crl,
                       char *why)
 {

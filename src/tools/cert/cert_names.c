@@ -1,4 +1,5 @@
-/* cert_names.c - the names and addresses in a certificate, as people write them. */
+/* cert_names.c - collects the host names and IP addresses of a certificate, from the command line
+ * or from an existing certificate. */
 #include "cert.h"
 
 #include <holdfast/values.h>
@@ -8,7 +9,8 @@
 #include <stdio.h>
 #include <string.h>
 
-/* "db1.example.com", "*.example.com": letters, digits, dots, dashes and underscores. */
+/* Returns true for a DNS name such as "db1.example.com", or a wildcard such as "*.example.com".
+ * Underscores are allowed too. */
 static bool is_host(const char *text)
 {
     size_t size = strlen(text);

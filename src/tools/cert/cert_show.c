@@ -1,4 +1,5 @@
-/* cert_show.c - holdfast cert show: the certificates in a file, or those that a server presents. */
+/* cert_show.c - `holdfast cert show` prints the certificates in a file, or those that a server
+ * presents.  It checks their dates, but does not verify who has signed them. */
 #include "cert.h"
 
 #include <holdfast/address.h>
@@ -20,9 +21,7 @@
 
 enum { TIMEOUT_SECONDS = 5, NAME_TEXT_MAX = 256 };
 
-/* ---- one certificate */
-
-/* The common name if there is one, else the whole name. */
+/* Writes the common name (CN) of `name` to `out`, or the whole X.509 name if it has no CN. */
 static void name_text(const X509_NAME *name, char out[NAME_TEXT_MAX])
 {
     unsigned char *text = NULL;
@@ -52,7 +51,7 @@ static void print_time(const char *what, const ASN1_TIME *time)
     printf("  %-9s %s", what, text);
 }
 
-/* Prints the expiry date and status.  False: not currently valid. */
+/* Prints when the certificate expires.  Returns false if it has expired, or is not valid yet. */
 static bool print_validity(const X509 *certificate)
 {
     int days = 0, seconds = 0;
@@ -100,8 +99,6 @@ static bool print_certificate(X509 *certificate)
     return valid;
 }
 
-/* ---- a file */
-
 static int show_file(const char *path)
 {
     FILE *file = fopen(path, "re");
@@ -122,7 +119,7 @@ static int show_file(const char *path)
     return valid == n ? COMMAND_OK : COMMAND_NOT_FOUND;
 }
 
-/* ---- a server */
+/* ---- Fetching the certificates of a server */
 
 static int show_chain(SSL *tls, const char *address)
 {
@@ -135,7 +132,9 @@ static int show_chain(SSL *tls, const char *address)
     return valid == n ? COMMAND_OK : COMMAND_NOT_FOUND;
 }
 
-/* The server sends its certificate before it verifies ours, so later errors do not matter. */
+/* Starts a TLS handshake, and prints the server's certificates.  A server that requires a client
+ * certificate fails the handshake, but it has sent its own certificates by then.  So a failure
+ * matters only if no certificate has arrived. */
 static int handshake(int fd, const char *host, const char *address)
 {
     SSL_CTX *context = SSL_CTX_new(TLS_client_method());

@@ -1,5 +1,6 @@
-/* doctor_bundle.c - `holdfast doctor --bundle`.  It asks only for documents that never contain a
- * key, a value or a secret, so nothing has to be filtered out. */
+/* doctor_bundle.c - `holdfast doctor --bundle` writes one JSON file for a bug report, with the
+ * findings and each node's status.  It requests only documents that never contain a key, a value or
+ * a secret, so nothing has to be filtered out. */
 #include "doctor.h"
 
 #include <holdfast/blob.h>
@@ -39,7 +40,8 @@ bool bundle_open(struct bundle *bundle, const char *path)
     return true;
 }
 
-/* The document, or a message that says why it is missing. */
+/* Fetches the JSON document at `path` from a node, and adds it to `out` under that name.  If the
+ * request fails, it adds the error message instead. */
 static void add_document(struct json *out, struct holdfast *db, const char *path,
                          const struct holdfast_call *call)
 {

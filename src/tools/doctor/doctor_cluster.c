@@ -1,4 +1,9 @@
-/* doctor_cluster.c - collects each node's status and view of the cluster. */
+/* doctor_cluster.c - runs `holdfast doctor` against a live cluster.
+ *
+ * It asks each node for its /status, and one node for the list of members (/cluster/info), and
+ * stores the responses in a struct observed_cluster.  One such round is a sample.  If the sample
+ * looks like a passing state, such as an election, it waits and samples again.  Then
+ * doctor_diagnose.c turns the last sample into findings. */
 #include "doctor.h"
 
 #include <holdfast/api.h>
@@ -23,7 +28,7 @@
 
 enum { SAMPLES_MAX = 3, LINK_SAMPLES_MAX = 5, RESAMPLE_MS = 700 };
 
-/* ---- parsing responses */
+/* ---- Parsing the responses of /status and /cluster/info */
 
 static void copy_text(const cJSON *json, const char *name, char *out, size_t size)
 {
@@ -31,6 +36,7 @@ static void copy_text(const cJSON *json, const char *name, char *out, size_t siz
     snprintf(out, size, "%s", text != NULL ? text : "");
 }
 
+/* Returns UINT64_MAX if the JSON member is missing or null. */
 static uint64_t number(const cJSON *json, const char *name)
 {
     return tree_number(json, name, UINT64_MAX);
@@ -149,7 +155,8 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     copy_text(json, "cluster_id", out->cluster, sizeof out->cluster);
     char lineage[LINEAGE_TEXT_MAX] = "";
     copy_text(json, "lineage", lineage, sizeof lineage);
-    if (!lineage_parse(lineage, &out->lineage)) /* its cluster began empty */
+    /* A cluster that was never restored or recovered reports no lineage: it is its own origin. */
+    if (!lineage_parse(lineage, &out->lineage))
         out->lineage = (struct lineage){ .origin = strtoull(out->cluster, NULL, 16) };
     copy_text(json, "newer_cluster_at", out->newer_cluster_at, sizeof out->newer_cluster_at);
     copy_text(json, "other_cluster_at", out->other_cluster_at, sizeof out->other_cluster_at);
@@ -241,7 +248,8 @@ void doctor_read_info(struct holdfast_bytes bytes, struct observed_cluster *out)
     cJSON_Delete(json);
 }
 
-/* Adds the survivors in a node's /status to those that other nodes have listed. */
+/* Reads from a node's /status the survivors: members of an earlier cluster whose other members were
+ * replaced by a new cluster.  Adds those to `cluster` that no other node has listed yet. */
 static void read_survivors(struct holdfast_bytes bytes, struct observed_node *node,
                            struct observed_cluster *cluster)
 {
@@ -265,7 +273,7 @@ static void read_survivors(struct holdfast_bytes bytes, struct observed_node *no
     cJSON_Delete(json);
 }
 
-/* ---- querying the nodes */
+/* ---- Querying the nodes */
 
 static bool seen_already(const struct observed_cluster *cluster, const char *id)
 {
@@ -289,12 +297,13 @@ static void query_node(struct holdfast *db, const char *url, struct observed_clu
     else
         read_survivors(result->json, &node, out);
     holdfast_result_free(result);
-    /* A node may have two names: localhost and 127.0.0.1. */
+    /* Two URLs may lead to the same node, such as localhost and 127.0.0.1.  List it only once. */
     if (!node.responds || !seen_already(out, node.id))
         out->nodes[out->n_nodes++] = node;
 }
 
-/* Asks any node if `node` is NULL.  The answer includes the leader's view, if available. */
+/* Fetches /cluster/info from the node at the URL `node`, or from any node if that is NULL.  If that
+ * node reaches the leader, the response includes each member's health and lag. */
 static void query_members(struct holdfast *db, const char *node, struct observed_cluster *out)
 {
     const struct holdfast_call call = { .size = sizeof call, .node = node };
@@ -313,8 +322,9 @@ static void query_members(struct holdfast *db, const char *node, struct observed
     holdfast_result_free(result);
 }
 
-/* A node that lost its disk, or an old one, may have answered first: each cluster is asked for its
- * members. */
+/* The endpoints may lead to nodes of several clusters, for example if one node has lost its disk
+ * and started anew.  The node that happened to answer first may be the wrong one.  So ask each
+ * cluster for its members, and keep in *out the cluster that doctor_prefers. */
 static void choose_cluster(struct holdfast *db, struct observed_cluster *out)
 {
     struct observed_cluster *other = memory_new(sizeof *other);
@@ -347,8 +357,8 @@ static void sample(struct holdfast *db, struct observed_cluster *out)
             query_members(db, out->nodes[i].url, out);
 }
 
-/* Whether there is one leader that all responding nodes follow and that hears from them.  If not,
- * an election or a restart may be in progress, so check again. */
+/* Returns true if there is one leader, all responding nodes follow it, and it reaches all of them.
+ * Otherwise an election or a restart may be in progress, and a later look may differ. */
 static bool is_stable(const struct observed_cluster *cluster)
 {
     unsigned leaders = 0;
@@ -366,7 +376,9 @@ static bool is_stable(const struct observed_cluster *cluster)
     return leaders == 1 && cluster->from_leader && doctor_views_agree(cluster);
 }
 
-/* Members that have just started need two status reports to show that their link works. */
+/* Returns true if the nodes should be queried again before anything is reported.  A broken link
+ * between members gets extra attempts: members that have just started must exchange two status
+ * reports before their link counts as working. */
 static bool needs_another_sample(const struct observed_cluster *cluster, int samples)
 {
     return (samples < SAMPLES_MAX && !is_stable(cluster)) ||
@@ -381,7 +393,8 @@ static bool any_behind(const struct observed_cluster *cluster)
     return false;
 }
 
-/* Finds members that lag behind and do not catch up. */
+/* Asks the leader again after a pause, and marks as `stuck` each member that is still behind and
+ * has acknowledged no further entry. */
 static void find_stuck(struct holdfast *db, struct observed_cluster *cluster)
 {
     struct observed_cluster *later = memory_new(sizeof *later);

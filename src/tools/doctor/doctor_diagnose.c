@@ -1,5 +1,10 @@
-/* doctor_diagnose.c - turns the observations of a cluster into findings with advice: leader,
- * members, quorum, lag, digests and backups.  It does no I/O but printing. */
+/* doctor_diagnose.c - turns what `holdfast doctor` has observed of a cluster into findings with
+ * advice.  It checks the leader, the members, the quorum, replication lag, digests and backups
+ * itself, and calls the other modules for the rest.
+ *
+ * A "node" here is a process at an HTTP address that doctor has tried, and a "member" is an entry
+ * in the cluster's configuration.  Many findings come from matching the two lists.  This code does
+ * no I/O except printing, so tests can pass it any cluster. */
 #include "doctor.h"
 
 #include <holdfast/address.h>
@@ -18,8 +23,9 @@
 
 enum { BACKUP_AGE_MAX_HOURS = 48 };
 
-/* Members announce their HTTP addresses through the log, so in a new cluster we can ask only the
- * nodes in --endpoints. */
+/* Returns true if a node that is still forming the cluster has heard from `member`.  Doctor may be
+ * unable to ask such a member itself: members announce their HTTP addresses through the log, and a
+ * new cluster has no log entries yet. */
 static bool is_heard_at_bootstrap(const struct observed_cluster *cluster,
                                   const struct observed_member *member)
 {
@@ -34,7 +40,8 @@ static bool is_heard_at_bootstrap(const struct observed_cluster *cluster,
     return false;
 }
 
-/* From the leader's view if there is one, else from ours. */
+/* Returns true if the leader reaches `member`.  If no leader has reported, it returns true if the
+ * member has answered doctor, or a node that is forming the cluster. */
 static bool is_reachable(const struct observed_cluster *cluster,
                          const struct observed_member *member)
 {
@@ -44,8 +51,10 @@ static bool is_reachable(const struct observed_cluster *cluster,
     return member->health != HEALTH_DOWN;
 }
 
-/* Why a node cannot connect to this member; NULL if no node reports a failure.  *from is the
- * reporting node, preferably the leader.  `calls_back` selects the links that work nevertheless. */
+/* Returns a node's report that it cannot connect to `member`, or NULL if there is none.  *from is
+ * set to the reporting node, preferably the leader.  If `calls_back` is true, it finds only
+ * failures where the member connects in the other direction instead, and otherwise only those where
+ * it does not. */
 static const struct observed_link *failed_link(const struct observed_cluster *cluster,
                                                const struct observed_member *member,
                                                bool calls_back, const struct observed_node **from)
@@ -65,7 +74,8 @@ static const struct observed_link *failed_link(const struct observed_cluster *cl
     return found;
 }
 
-/* The reason with which this member refuses a node, or NULL. */
+/* If `member` refuses the connections of another node, returns the reason that it gives.  Otherwise
+ * returns NULL. */
 static const char *refusal_by(const struct observed_cluster *cluster,
                               const struct observed_member *member)
 {
@@ -87,9 +97,11 @@ bool doctor_views_agree(const struct observed_cluster *cluster)
     return true;
 }
 
-/* ---- which cluster */
+/* ---- Choosing the cluster to diagnose, if nodes of several clusters respond */
 
-/* It has the same initial members, but was not restored from this cluster's backup. */
+/* Returns true if the cluster with the id `id` has the same initial members as `cluster`, but was
+ * started empty while `cluster` was restored from a backup.  This shows in the ids: without a
+ * restore, a cluster's id is just the hash of its initial members. */
 static bool lacks_backup(const struct observed_cluster *cluster, const char *id)
 {
     raft_id ids[MEMBERS_MAX];
@@ -110,7 +122,8 @@ static const struct observed_node *first_node(const struct observed_cluster *clu
     return NULL;
 }
 
-/* Its initial members are still waiting for each other. */
+/* Returns true if the cluster has not formed yet: all its responding nodes are still waiting for
+ * the other initial members. */
 static bool is_bootstrapping(const struct observed_cluster *cluster)
 {
     for (uint32_t i = 0; i < cluster->n_nodes; i++)
@@ -124,7 +137,8 @@ static struct lineage lineage_of(const struct observed_cluster *cluster)
     return first_node(cluster) != NULL ? first_node(cluster)->lineage : (struct lineage){ 0 };
 }
 
-/* The higher, the more likely this is the cluster that the user means. */
+/* Returns a score that is higher the more likely the user means `cluster` rather than `other`.
+ * Each criterion has its own bits, and a higher bit outweighs all lower ones. */
 static unsigned weight(const struct observed_cluster *cluster, const struct observed_cluster *other)
 {
     unsigned nodes = 0;
@@ -143,7 +157,7 @@ bool doctor_prefers(const struct observed_cluster *one, const struct observed_cl
     return weight(one, other) > weight(other, one);
 }
 
-/* ---- members */
+/* ---- Checking each member */
 
 static bool is_its_address(const struct observed_node *node, const struct observed_member *member)
 {
@@ -151,9 +165,10 @@ static bool is_its_address(const struct observed_node *node, const struct observ
     return host != NULL && strcmp(host + 3, member->http_addr) == 0;
 }
 
-/* Whether a node of another cluster runs in place of this silent member, after starting with an
- * empty directory.  A member that never started has no announced HTTP address, but its id derives
- * from its raft address. */
+/* Returns true if `node` belongs to another cluster, and runs in place of the unreachable `member`.
+ * That happens when a member is restarted with an empty directory.  The two are matched by HTTP
+ * address, or else by id: a member that never ran has announced no HTTP address, but its id is a
+ * hash of its Raft address. */
 static bool is_in_place_of(const struct observed_cluster *cluster, const struct observed_node *node,
                            const struct observed_member *member)
 {
@@ -170,7 +185,8 @@ static const struct observed_node *find_replacement(const struct observed_cluste
     return NULL;
 }
 
-/* The raft address of a member to pass to --join. */
+/* Returns the Raft address of a reachable member other than `except`, to suggest for --join.  If
+ * there is none, it returns the placeholder "ADDRESS". */
 static const char *join_address(const struct observed_cluster *cluster,
                                 const struct observed_member *except)
 {
@@ -181,7 +197,8 @@ static const char *join_address(const struct observed_cluster *cluster,
     return join;
 }
 
-/* Advice on restarting or replacing a member that is down. */
+/* Writes to `out` the advice for the unreachable member `gone`.  The advice depends on whether the
+ * cluster has formed yet, and on whether a node of another cluster runs in the member's place. */
 static void advise_recovery(const struct observed_cluster *cluster,
                             const struct observed_member *gone, char *out, size_t size)
 {
@@ -210,7 +227,7 @@ static void advise_recovery(const struct observed_cluster *cluster,
                  "backup on each; to keep this cluster, start that node with its old --data-dir, "
                  "or with an empty one and --join=%s --replace=%s",
                  join_address(cluster, gone), doctor_member_argument(cluster, gone));
-    else if (!cluster->from_leader) /* no member could be added */
+    else if (!cluster->from_leader) /* Replacing a member needs a leader, so do not suggest it. */
         snprintf(out, size, "start it again with its own flags%s",
                  replacement ? " and its old --data-dir" : "");
     else
@@ -242,8 +259,9 @@ static void advise_link(const struct observed_link *link, char *out, size_t size
         snprintf(out, size, "check its log and the network between the nodes");
 }
 
-/* NAT or a firewall may be intended, but a name or a certificate that does not work is a mistake.
- */
+/* Reports a member that another node cannot connect to, but which connects to that node instead, so
+ * that their link works.  This is only a note if NAT or a firewall may be the cause, because that
+ * can be intended.  A failed name lookup or TLS handshake is a mistake, and gets a warning. */
 static void check_one_way(struct report *report, const struct observed_cluster *cluster,
                           const struct observed_member *member)
 {
@@ -260,8 +278,9 @@ static void check_one_way(struct report *report, const struct observed_cluster *
                    node_label(from), link->raft_addr, link->why);
 }
 
-/* Reports the step at which connections to a member fail.  A TCP failure is expected if the member
- * is down, and is not reported.  False: nothing was reported. */
+/* Reports that another node cannot connect to `member`, and returns true if it has reported that.
+ * `responds` says whether the member answers doctor.  If it does not, it is probably down and a
+ * failed connection is expected.  Then only errors of configuration are reported. */
 static bool check_links(struct report *report, const struct observed_cluster *cluster,
                         const struct observed_member *member, bool responds)
 {
@@ -279,6 +298,8 @@ static bool check_links(struct report *report, const struct observed_cluster *cl
     return true;
 }
 
+/* Returns the report of the node `from` that large packets do not reach the member with the id
+ * `to`, or NULL if there is no such report. */
 static const struct narrow_link *narrow_link(const struct observed_node *from, const char *to)
 {
     for (uint32_t i = 0; from != NULL && i < from->n_narrow; i++)
@@ -375,11 +396,13 @@ static bool is_at(const struct observed_node *node, const struct observed_member
 {
     if (node->responds)
         return strcmp(node->id, member->id) == 0;
-    /* The address of a member that was never started is not known: this may be it. */
+    /* A member that has never started has announced no HTTP address, so any silent node may be that
+     * member. */
     return member->http_addr[0] == '\0' || is_its_address(node, member);
 }
 
-/* A node of a running cluster that was recovered or restored from `node`'s, or NULL. */
+/* Returns a responding node whose cluster has formed, and was recovered or restored from the
+ * cluster of `node`.  Returns NULL if there is none. */
 static const struct observed_node *successor_of(const struct observed_cluster *cluster,
                                                 const struct observed_node *node)
 {
@@ -423,7 +446,7 @@ static void report_foreign_node(struct report *report, const struct observed_clu
         if (successor != NULL && strcmp(cluster->members[i].id, successor->id) == 0)
             join = cluster->members[i].raft_addr;
         if (successor == NULL && is_in_place_of(cluster, node, &cluster->members[i]))
-            return; /* reported with the member */
+            return; /* check_member has already reported this node. */
     }
     snprintf(todo, sizeof todo,
              "%s, stop it, move its data directory away, and start it with its flags, but with "
@@ -446,9 +469,11 @@ static void check_cluster_ids(struct report *report, const struct observed_clust
             report_foreign_node(report, cluster, &cluster->nodes[i], first);
 }
 
-/* ---- the leader */
+/* ---- Checking the leader and the quorum */
 
-/* The same advice as in the nodes' logs: the running node with the lowest address begins alone. */
+/* Reports a new cluster that is still waiting for its initial members.  If some cannot start, the
+ * advice is to start one node alone and let the others join it.  That must be the running node with
+ * the lowest address, because the nodes' logs give the same advice. */
 static void report_bootstrap(struct report *report, const struct observed_cluster *cluster)
 {
     char todo[3 * ADDRESS_MAX + 500] = "check that all members can reach each other";
@@ -521,7 +546,8 @@ static void check_leader(struct report *report, const struct observed_cluster *c
 }
 
 struct votes {
-    unsigned all, reachable, cut_off; /* cut_off: they answer here, but not to the leader */
+    /* `cut_off` counts the voters that answer doctor, but that the leader cannot reach. */
+    unsigned all, reachable, cut_off;
 };
 
 static struct votes count_votes(const struct observed_cluster *cluster, bool with_leaving)
@@ -539,7 +565,8 @@ static struct votes count_votes(const struct observed_cluster *cluster, bool wit
     return count;
 }
 
-/* Only the leader knows how many may fail. */
+/* Reports how many more voters may fail.  Counting voters is not enough, because a broken link or a
+ * full disk lowers that number.  Only the leader knows about those. */
 static void check_tolerance(struct report *report, const struct observed_cluster *cluster,
                             struct votes count)
 {
@@ -577,7 +604,8 @@ static void report_lost_majority(struct report *report, const struct observed_cl
 static void check_quorum(struct report *report, const struct observed_cluster *cluster,
                          bool witness_refuses)
 {
-    /* While members leave, a majority of the remaining voters is needed, too. */
+    /* While members are leaving, a majority of the remaining voters is needed too (joint
+     * consensus).  If that majority is missing, report on the remaining voters. */
     struct votes count = count_votes(cluster, true), staying = count_votes(cluster, false);
     if (staying.reachable < staying.all / 2 + 1)
         count = staying;
@@ -613,7 +641,7 @@ static void check_quorum(struct report *report, const struct observed_cluster *c
                 voters - 1);
 }
 
-/* ---- the data */
+/* ---- Checking replication lag, digests and backups */
 
 static void check_lag(struct report *report, const struct observed_cluster *cluster,
                       const struct observed_member *member)
@@ -624,9 +652,9 @@ static void check_lag(struct report *report, const struct observed_cluster *clus
         return;
     if ((node != NULL && strstr(node->alarms, "disk_stalled") != NULL) ||
         is_blocked_from_leader(cluster, node))
-        return; /* the cause is reported */
+        return; /* The stalled disk or the blocked link has its own finding. */
     if (node != NULL && node->space.known && node->space.largest_snapshot != UINT64_MAX)
-        return; /* likewise */
+        return; /* doctor_space.c reports that the node has no space for a snapshot. */
     const char *entries = COUNTED(member->lag, "entry");
     if (node != NULL && node->fetching)
         warning(report, name, "", "is fetching a snapshot from the leader");
@@ -669,7 +697,8 @@ static void check_digests(struct report *report, const struct observed_cluster *
               "digests were not compared: that needs the permission admin:backup");
 }
 
-/* A cluster without any backup may be a test, or be saved by other means. */
+/* Warns if the last backup is old.  A cluster without any backup gets only a note, because it may
+ * be a test cluster, or be backed up by other means. */
 static void check_backup(struct report *report, const struct observed_cluster *cluster)
 {
     const struct observed_node *newest = NULL;

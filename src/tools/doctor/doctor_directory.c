@@ -1,4 +1,8 @@
-/* doctor_directory.c - checks a data directory's files and its two environments. */
+/* doctor_directory.c - runs `holdfast doctor --data-dir`, which checks a node's files without
+ * contacting the node.  The node may be running meanwhile.
+ *
+ * This file checks which files exist, the free disk space, and that the log continues where the
+ * state ends.  doctor_meta.c, doctor_state.c and doctor_log.c then check the contents. */
 #include "../offline.h"
 #include "doctor.h"
 
@@ -24,7 +28,7 @@
 #include <string.h>
 #include <unistd.h>
 
-/* ---- layout */
+/* ---- Checking which files exist, and the free disk space */
 
 static void check_leftovers(struct directory_check *check)
 {
@@ -52,6 +56,8 @@ static void check_leftovers(struct directory_check *check)
               found->other);
 }
 
+/* Reports the old states and log entries that the node has kept in extra folders when it installed
+ * a snapshot, because they may hold writes that the snapshot lacks. */
 static void check_set_aside(struct directory_check *check)
 {
     char path[sizeof check->path + 32], *todo;
@@ -126,7 +132,7 @@ static void check_disk(struct directory_check *check)
         passed(check->report, "disk", "%s of %s are free%s", available, all, scope);
 }
 
-/* ---- the environments */
+/* ---- Opening the log and the state, and checking that they fit together */
 
 static struct readonly *open_one(struct directory_check *check, enum readonly_env which)
 {
@@ -172,10 +178,13 @@ static void read_state_rows(struct directory_check *check)
     if (!begin(check, check->state, "state"))
         return;
     check->applied_known = true;
-    readonly_number(check->state, "applied_index", &check->applied); /* absent: 0 */
+    /* A new state has no such row, and `applied` stays 0. */
+    readonly_number(check->state, "applied_index", &check->applied);
     readonly_end(check->state);
 }
 
+/* Checks a snapshot whose installation the log records, but which the state does not have yet.  The
+ * snapshot's file must then still be there.  Later checks treat the snapshot as installed. */
 static void check_install(struct directory_check *check)
 {
     const struct directory_scan *found = &check->directory;
@@ -195,7 +204,8 @@ static void check_install(struct directory_check *check)
     check->applied = check->install;
 }
 
-/* The base was read first, so even on a running node it cannot exceed the applied index. */
+/* Checks that the log still has every entry that the state has not applied.  A running node cannot
+ * cause a false alarm: the log's start (`base`) was read before `applied`, and both only grow. */
 static void check_no_gap(struct directory_check *check)
 {
     if (check->log != NULL && check->applied_known && check->base > check->applied)
@@ -205,7 +215,8 @@ static void check_no_gap(struct directory_check *check)
                 check->base, check->applied);
 }
 
-/* Commands need a path that ends in the node's name, unlike "." or "node1/". */
+/* Stores `path` in a form that ends in the node's name, which "." and "node1/" do not.  The
+ * commands in the advice take the name from there. */
 static void set_path(struct directory_check *check, const char *path)
 {
     size_t size = strlen(path);
@@ -223,11 +234,15 @@ static bool note_witness(void *arg, struct slice key, struct slice text)
 {
     (void)text;
     *(bool *)arg |= slice_equal(key, slice_text("witness")) ||
-                    slice_equal(key, slice_text("mark")); /* one of them may be damaged */
+                    /* Only a witness's log has the rows "witness" and "mark".  Look for both,
+                     * because one of them may be damaged. */
+                    slice_equal(key, slice_text("mark"));
     return true;
 }
 
-/* In advance, because a damaged page may end the process (doctor_guard). */
+/* Prepares the advice for damage that the node cannot repair itself.  This is done before LMDB
+ * opens the files, because a damaged page can crash LMDB, and the signal handler can only print a
+ * text that is ready (doctor_guard). */
 static void prepare_advice(struct directory_check *check)
 {
     char peers[PEER_LIST_MAX];
@@ -235,7 +250,9 @@ static void prepare_advice(struct directory_check *check)
     char *recover = server_tool_command("recover", check->path);
     server_stored_peers(check->path, peers);
     directory_scan_rows(check->path, READONLY_LOG, note_witness, &check->is_witness);
-    check->has_peers = peers[0] != '\0' && !check->is_witness; /* to repair the state from */
+    /* `has_peers` means that the state can be repaired from another member.  A witness stores no
+     * data, so that does not apply to it. */
+    check->has_peers = peers[0] != '\0' && !check->is_witness;
     int size;
     if (check->is_witness)
         size = asprintf(&check->advice,
@@ -266,8 +283,8 @@ int doctor_offline(struct report *report, const char *path)
     enum err err = directory_scan(path, &check.directory, message);
     if (err != OK)
         return usage_error("%s", message);
-    /* Another version may lay out any part differently.  The checks below would call that damage,
-     * and their advice would replace a sound directory. */
+    /* Another version of Holdfast may lay out its files differently.  The checks below would take
+     * that for damage, and advise replacing a directory that is intact. */
     if (directory_scan_versions(check.path, message) != OK) {
         problem(report, "version", "", "nothing was checked, because %s", message);
         return report_end(report);
@@ -279,7 +296,7 @@ int doctor_offline(struct report *report, const char *path)
     }
     prepare_advice(&check);
     check_layout(&check);
-    if (!check.is_witness) /* its files do not grow */
+    if (!check.is_witness) /* A witness stores no data, so its files do not grow. */
         check_disk(&check);
     check.log = open_one(&check, READONLY_LOG);
     read_log_rows(&check);

@@ -1,4 +1,5 @@
-/* doctor_log.c - the log: every record's checksum, no gaps, no decreasing terms. */
+/* doctor_log.c - reads the whole Raft log for `holdfast doctor --data-dir`.  It checks that each
+ * entry matches its checksum, that no entry is missing, and that terms never decrease. */
 #include "../readonly_walk.h"
 #include "doctor.h"
 
@@ -17,7 +18,8 @@ enum { DAMAGE_SHOWN_MAX = 10 };
 struct log_check {
     struct directory_check *directory;
     raft_index first, last;
-    raft_term term_max; /* from `meta`; 0: not recorded */
+    /* The node's current term, which no entry may exceed.  It is 0 if none is stored. */
+    raft_term term_max;
     uint64_t checked, all, damaged;
 };
 

@@ -64,7 +64,7 @@ static void describe_backup(struct report *report, const struct backup_file *bac
            MOMENT_TEXT(backup->latest));
 }
 
-/* The checks of a restore, without restoring. */
+/* Verifies a backup exactly as `holdfast restore` would, and prints what it holds. */
 static int check_backup(struct report *report, const char *path)
 {
     struct backup_file backup;

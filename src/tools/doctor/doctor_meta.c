@@ -1,5 +1,6 @@
-/* doctor_meta.c - the metadata of both environments: whether they belong together, flags set by
- * earlier faults, free space, and processes that hold read transactions. */
+/* doctor_meta.c - checks the metadata of the log and the state for `holdfast doctor --data-dir`.
+ * It reports files that belong to different nodes, faults that the node has recorded earlier, a
+ * nearly full LMDB map, and processes that keep a read transaction open. */
 #include "doctor.h"
 
 #include <holdfast/err.h>
@@ -14,9 +15,10 @@
 #include <stdio.h>
 #include <string.h>
 
-/* ---- identity */
+/* ---- Checking that the log and the state belong to the same node */
 
-/* False, with "", if it is absent or the environment cannot be read. */
+/* Copies the text of the `meta` row `key` to `out`.  If the row is absent or cannot be read, it
+ * sets `out` to "" and returns false. */
 static bool get_text(struct readonly *readonly, const char *key, char out[META_TEXT_MAX])
 {
     out[0] = '\0';
@@ -59,6 +61,8 @@ static void check_identity(struct directory_check *check)
         passed(check->report, "identity", "node %s, id %s, cluster %s", name, id, cluster);
 }
 
+/* A witness stores no log entries, only a position called its mark.  It refuses to vote for a node
+ * whose log ends before that position. */
 static void check_mark(struct directory_check *check)
 {
     char text[META_TEXT_MAX];
@@ -75,7 +79,7 @@ static void check_mark(struct directory_check *check)
                mark.index, mark.term);
 }
 
-/* ---- recorded faults */
+/* ---- Reporting the faults that the node has recorded in its `meta` rows */
 
 static void check_fault_flags(struct directory_check *check)
 {
@@ -106,9 +110,9 @@ static void check_fault_flags(struct directory_check *check)
                 "the members hold different data and none has a majority (%s)", text);
 }
 
-/* ---- free space */
+/* ---- Checking how full each LMDB map is */
 
-/* Zeros if they cannot be read. */
+/* Returns the statistics of the log's or the state's file, or all zeros if they cannot be read. */
 static struct readonly_stats stats_of(struct readonly *readonly)
 {
     struct readonly_stats stats;
@@ -131,7 +135,7 @@ static void check_space(struct directory_check *check, struct readonly *readonly
                 SIZE_TEXT(stats.used_bytes), SIZE_TEXT(stats.map_bytes));
 }
 
-/* ---- readers */
+/* ---- Finding processes that keep a read transaction open, which makes the file grow */
 
 enum { READERS_MAX = 128, RESAMPLE_MS = 300 };
 
@@ -156,6 +160,8 @@ static bool has_reader(const struct readers *readers, const struct readonly_read
     return false;
 }
 
+/* Short read transactions are normal.  So a reader is reported only if its transaction is older
+ * than the last commit, and is still open after a pause. */
 static void check_readers(struct directory_check *check, struct readonly *readonly,
                           const char *name)
 {

@@ -1,5 +1,5 @@
-/* doctor_names.c - reports members that share a name, as machines from one template do, and keeps
- * such a name out of the commands that doctor advises. */
+/* doctor_names.c - reports members that have the same name, which happens when machines are cloned
+ * from one template.  It also keeps such a name out of the commands that doctor suggests. */
 #include "doctor.h"
 
 #include <holdfast/limits.h>
@@ -24,7 +24,8 @@ const char *doctor_member_argument(const struct observed_cluster *cluster,
     return member_label(member);
 }
 
-/* A member and its successor may share a name until the replacement is complete. */
+/* Returns true for a learner or a leaving member.  While one member replaces another, the two may
+ * have the same name for a time, and that is not a fault. */
 static bool is_part_of_replacement(const struct observed_member *member)
 {
     return !doctor_is_voter(member) || strcmp(member->role, "leaving") == 0;
@@ -44,7 +45,7 @@ static void report_shared_name(struct report *report, const struct observed_memb
             first->raft_addr, second->raft_addr);
 }
 
-/* The first member of each name keeps it, and each further one gets a finding. */
+/* Of the members that share a name, all but the first are reported and should be renamed. */
 void doctor_check_names(struct report *report, const struct observed_cluster *cluster)
 {
     for (uint32_t i = 0; i < cluster->n_members; i++) {

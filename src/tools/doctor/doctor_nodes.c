@@ -1,5 +1,6 @@
-/* doctor_nodes.c - findings from each node's own status: alarms, space and limits, and how the
- * nodes' disks, clocks and versions compare. */
+/* doctor_nodes.c - derives findings from each node's own /status: its alarms, the limits that it
+ * has reached, and protections that are switched off.  It also compares the nodes' disks, clocks
+ * and versions. */
 #include "doctor.h"
 
 #include <holdfast/overload.h>
@@ -11,11 +12,13 @@
 
 enum {
     CLOCKS_APART_MS = 1000,
-    SLOW_DISK_US = 20 * 1000, /* a log write that takes longer, */
-    SLOWER_TIMES = 5,         /* and this many times as long as on any other node */
+    /* A disk is reported as slow only if a log write takes longer than this. */
+    SLOW_DISK_US = 20 * 1000,
+    SLOWER_TIMES = 5, /* The write must also take this many times as long as on any other node. */
 };
 
-/* The measurement behind an alarm, or "". */
+/* Writes the measurement that has caused `alarm` to `out`, such as ": a log write takes 80 ms".
+ * For an alarm without a measurement, it writes "". */
 static void format_measurement(const struct observed_node *node, const char *alarm, char *out,
                                size_t size)
 {
@@ -73,13 +76,14 @@ static void check_alarms(struct report *report, const struct observed_cluster *c
     for (alarm = strtok_r(alarms, ",", &save); alarm != NULL; alarm = strtok_r(NULL, ",", &save)) {
         const char *what = "see holdfast-api(7)", *todo = "";
         if (strcmp(alarm, "no_space") == 0 && strstr(node->alarms, "quota") != NULL)
-            continue; /* the quota raises both */
+            /* A full quota raises both alarms, and the alarm "quota" has the better advice. */
+            continue;
         if (strcmp(alarm, "split") == 0)
-            continue; /* doctor_check_split_alarms */
+            continue; /* doctor_check_split_alarms reports this alarm. */
         if (strcmp(alarm, "auth_open") == 0 && node->auth.is_optional)
-            continue; /* check_optional */
+            continue; /* check_optional reports that authentication is optional. */
         if (strcmp(alarm, "state_undecided") == 0 && doctor_rejects_leader(cluster, node))
-            continue; /* reported with the member */
+            continue; /* doctor_report_rejection reports this case with specific advice. */
         for (size_t i = 0; i < sizeof known / sizeof known[0]; i++)
             if (strcmp(alarm, known[i].alarm) == 0) {
                 what = known[i].what;
@@ -104,7 +108,8 @@ static void check_events(struct report *report, const struct observed_node *node
         warning(report, node_label(node), "", "is stopping");
 }
 
-/* Reports a disk much slower than the others.  If all are slow, the nodes' alarms cover it. */
+/* Reports a disk that is much slower than those of all other nodes.  If all disks are slow, the
+ * nodes raise the alarm disk_slow themselves. */
 static void check_disks(struct report *report, const struct observed_cluster *cluster)
 {
     const struct observed_node *slowest = NULL, *next = NULL;

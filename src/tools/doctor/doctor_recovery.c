@@ -1,5 +1,6 @@
-/* doctor_recovery.c - chooses the one node on which to run `holdfast recover`.  Each recovery
- * founds a cluster, so advice that names two nodes would end in two clusters. */
+/* doctor_recovery.c - chooses the one node on which doctor advises running `holdfast recover`.
+ * Each recovery creates a new cluster, so advice that named two nodes would lead to two
+ * clusters. */
 #include "doctor.h"
 
 #include <holdfast/raft.h>
@@ -14,7 +15,8 @@ bool doctor_is_better_to_recover(struct raft_position a, const char *a_key, stru
     return strcmp(a_key, b_key) < 0;
 }
 
-/* A node whose state is damaged, or differs from the majority's, has a log but not the data. */
+/* Returns true if a cluster could be recovered from this node.  A node whose state is damaged, or
+ * differs from the majority's, may have a long log, but does not have the right data. */
 static bool has_sound_data(const struct observed_node *node)
 {
     return !node->witness && !node->bootstrapping &&

@@ -25,7 +25,8 @@ static void write_finding(struct json *json, enum severity severity, const char 
     json_open(json, NULL, '{');
     json_text(json, "severity", names[severity]);
     json_text(json, "about", about);
-    json_bytes(json, "finding", slice_text(what)); /* may quote a damaged file */
+    /* The text may quote bytes of a damaged file, so it need not be valid UTF-8. */
+    json_bytes(json, "finding", slice_text(what));
     if (todo[0] != '\0')
         json_text(json, "todo", todo);
     json_close(json, '}');

@@ -1,4 +1,5 @@
-/* doctor_space.c - reports a running node's space, and warns before writes are refused. */
+/* doctor_space.c - reports how a running node uses its disk space, and warns before a full disk or
+ * the quota makes it refuse writes. */
 #include "doctor.h"
 
 #include <holdfast/client.h>
@@ -12,8 +13,9 @@
 #include <string.h>
 
 enum {
-    UNUSED_BYTES_MIN = 64 * 1024 * 1024, /* a defragmentation is worthwhile from here on, */
-    UNUSED_PART = 2,                     /* if that is also this part of the files */
+    /* A defragmentation is advised only if at least this many bytes of the files are unused. */
+    UNUSED_BYTES_MIN = 64 * 1024 * 1024,
+    UNUSED_PART = 2, /* The unused bytes must also be at least 1/UNUSED_PART of the files. */
 };
 
 static void report_figures(struct report *report, const struct observed_node *node,
@@ -54,8 +56,9 @@ static bool majority_can_store(const struct observed_cluster *cluster)
     return surplus > 0;
 }
 
-/* A snapshot is as large as the pages that the leader's state uses.  Those also hold the history,
- * and the gaps that deletes have left. */
+/* Reports a node that needs a snapshot to catch up, but has no space for it.  A snapshot is as
+ * large as the pages that the leader's state uses.  Those also hold old revisions and the gaps that
+ * deletes have left, so compacting and defragmenting the leader can make the snapshot fit. */
 static void check_snapshot_space(struct report *report, const struct observed_cluster *cluster,
                                  const struct observed_node *node)
 {

@@ -1,5 +1,9 @@
-/* doctor_split.c - reports two clusters that both accept writes, as after a mistaken recovery.
- * Neither terms nor revisions say whose data matters, so the advice prefers neither. */
+/* doctor_split.c - reports a split: two clusters that both accept writes, for example after
+ * `holdfast recover` was run although the old majority was still alive.  Neither terms nor
+ * revisions say which cluster has the writes that matter, so the operator has to choose.
+ *
+ * It also reports fenced nodes.  A node is fenced, and neither votes nor serves, after it has found
+ * a newer copy of its cluster while its own has no stable leader. */
 #include "doctor.h"
 
 #include <holdfast/client.h>
@@ -9,7 +13,8 @@
 #include <stdio.h>
 #include <string.h>
 
-/* The first node of this cluster that knows a leader and is not fenced, or NULL. */
+/* Returns the first node of the cluster with the id `id` that can serve clients: it knows a leader,
+ * and has not stopped serving because of a newer cluster.  Returns NULL if there is none. */
 static const struct observed_node *find_serving(const struct observed_cluster *all, const char *id)
 {
     for (uint32_t i = 0; i < all->n_nodes; i++) {
@@ -29,7 +34,9 @@ bool doctor_check_split(struct report *report, const struct observed_cluster *cl
     char todo[2 * HOLDFAST_URL_MAX + 400];
     if (other == NULL || (successor == NULL && (ours == NULL || other->keys == 0)))
         return false;
-    if (other != foreign) /* one finding for all of its nodes */
+    /* This function is called for each node of the other cluster.  Print the finding only once, for
+     * its first serving node. */
+    if (other != foreign)
         return true;
     if (successor != NULL)
         ours = successor;
@@ -73,7 +80,8 @@ static void report_other(struct report *report, const struct observed_node *node
             node->other_cluster_at);
 }
 
-/* One finding for all fenced nodes of the cluster with this id.  False: none of them is fenced. */
+/* Prints one finding for all fenced nodes of the cluster with the id `id`: those that have stopped
+ * voting and serving because they found a newer copy of it.  Returns false if no node is fenced. */
 static bool report_fence(struct report *report, const struct observed_cluster *all, const char *id)
 {
     char names[HOLDFAST_NODES_MAX * (NODE_NAME_MAX + 2)] = "", todo[2 * ADDRESS_MAX + 600];
@@ -107,8 +115,9 @@ bool doctor_check_fenced_cluster(struct report *report, const struct observed_cl
            report_fence(report, cluster, cluster->id);
 }
 
-/* `old` has found a newer cluster.  Removing the newer cluster's node from the old cluster needs a
- * leader there, so that advice names a node which has one. */
+/* Reports that the node `old` has found a cluster that was recovered or restored from its own.  The
+ * advice includes a `member remove` in the old cluster, which needs a leader.  So its --endpoints
+ * names a node of the old cluster that has a leader, if there is one. */
 static void report_old_side(struct report *report, const struct observed_cluster *all,
                             const struct observed_node *old)
 {
@@ -119,7 +128,8 @@ static void report_old_side(struct report *report, const struct observed_cluster
         report_newer(report, old, old->url);
 }
 
-/* The old side has the more exact report. */
+/* Nodes of both clusters may raise the alarm.  A report from the old cluster is preferred, because
+ * only the old cluster's nodes know that the other one is a newer copy. */
 void doctor_check_split_alarms(struct report *report, const struct observed_cluster *cluster)
 {
     const struct observed_node *old = NULL, *new = NULL;

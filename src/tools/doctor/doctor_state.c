@@ -1,5 +1,5 @@
-/* doctor_state.c - runs the state verifier on a data directory, and turns its results into
- * findings. */
+/* doctor_state.c - verifies the whole state for `holdfast doctor --data-dir`.  It runs the same
+ * verifier as the node (verify.h), and reports the damaged rows as findings. */
 #include "../readonly_walk.h"
 #include "doctor.h"
 
@@ -25,10 +25,12 @@ enum { DAMAGE_SHOWN_MAX = 10, KEY_SHOWN_MAX = 128 };
 
 struct state_check {
     struct report *report;
-    const char *advice; /* for each damaged row */
+    const char *advice; /* This advice is printed with each damaged row. */
     struct verifier verifier;
     uint64_t expected_keys;
-    uint64_t damaged_changes, damaged_values; /* the latter are the changes of live keys */
+    /* `damaged_changes` counts the damaged rows of the history.  `damaged_values` counts those
+     * among them that hold the current value of a key. */
+    uint64_t damaged_changes, damaged_values;
 };
 
 static void report_row(struct state_check *check, const char *what, struct slice key,
@@ -74,7 +76,9 @@ static bool on_key(void *arg, const struct kv_item *item, struct key_lease lease
     return check->damaged_values < check->damaged_changes;
 }
 
-/* A damaged change cannot be trusted to name its key, so this finds the keys that refer to one. */
+/* Names the keys whose current value is damaged.  The key inside a damaged row cannot be trusted,
+ * so this reads every key and sees which reads fail.  Any other damaged rows are old versions, and
+ * are only counted. */
 static void report_damaged_changes(struct state_check *check, struct readonly *state)
 {
     struct walk walk = { .readonly = state, .arg = check };

@@ -1,7 +1,12 @@
-/* doctor_survivors.c - explains a cluster that has formed, or is forming, on the addresses of an
- * earlier cluster, and says which side has the data.  The nodes of both sides list the earlier
- * cluster's survivors in /status (src/node/membership/survivors.h), so the finding is the same
- * through any endpoint. */
+/* doctor_survivors.c - explains a new cluster that has formed, or is forming, on the addresses of
+ * an earlier cluster, and says which side has the data.
+ *
+ * For example, A, B and C of five members lose their disks, restart with their old flags, and form
+ * an empty cluster.  D and E are the *survivors*: they have the data, but no majority.  The new
+ * cluster is called the *rival*.
+ *
+ * The nodes of both sides list the survivors in /status (src/node/membership/survivors.h), so
+ * doctor gives the same finding through any endpoint. */
 #include "doctor.h"
 
 #include <holdfast/limits.h>
@@ -15,12 +20,15 @@
 
 enum { TODO_MAX = 4096 };
 
+/* Summarizes the survivors, the remaining members of an earlier cluster, and their rival, the new
+ * cluster that runs at the addresses of the earlier cluster's other members. */
 struct situation {
-    const struct survivor *best;    /* the one with the most data; a witness only if all are */
-    const struct survivor *leading; /* one that has a leader, or NULL */
+    /* The survivor with the most data.  It is a witness only if all survivors are witnesses. */
+    const struct survivor *best;
+    const struct survivor *leading; /* A survivor whose cluster still has a leader, or NULL. */
     bool rival_has_leader;
-    char names[MEMBERS_MAX * (NODE_NAME_MAX + 2)]; /* of the survivors with data */
-    const struct observed_node *rival;             /* a node of the new cluster, or NULL */
+    char names[MEMBERS_MAX * (NODE_NAME_MAX + 2)]; /* Lists the survivors that have data. */
+    const struct observed_node *rival; /* A responding node of the new cluster, or NULL. */
 };
 
 static bool has_more_data(const struct survivor *a, const struct survivor *b)
@@ -50,14 +58,14 @@ static struct situation assess(const struct observed_cluster *cluster)
     return found;
 }
 
-/* ---- steps of the advice.  Each appends to `todo` (TODO_MAX bytes). */
+/* ---- Each of these functions appends a piece of advice to `todo`, which has TODO_MAX bytes. */
 
 static void add_text(char *todo, const char *text)
 {
     text_append(todo, TODO_MAX, "", text);
 }
 
-/* Takes the command. */
+/* Appends `command` in backticks, and frees it. */
 static void add_command(char *todo, char *command)
 {
     add_text(todo, "`");
@@ -102,8 +110,8 @@ static void add_move_aside(char *todo, const struct survivor *survivor)
     add_command(todo, server_remote_aside_command(survivor->data_dir));
 }
 
-/* ---- the findings */
-
+/* Reports that a new, empty cluster has a leader, while the earlier cluster has the data but no
+ * leader. */
 static void report_displaced_data(struct report *report, const struct situation *situation)
 {
     const struct survivor *best = situation->best;
@@ -159,6 +167,8 @@ static void report_both_serving(struct report *report, const struct situation *s
             member->name, member->raft_addr, member->rival_addr);
 }
 
+/* Reports a member that has kept its old data directory when the others were restored from a
+ * backup. */
 static void report_leftover(struct report *report, const struct survivor *survivor)
 {
     char todo[TODO_MAX] = "to finish the restore, ";
@@ -183,10 +193,10 @@ static bool sees_survivor_with_data(const struct observed_cluster *cluster)
     return false;
 }
 
-/* A witness that stopped before it had stored the members' incarnations cannot recognize restored
- * nodes as strangers, so it does not report itself as a survivor.  But the view of all members
- * shows the same fact: the witness has acknowledged entries, although no other member has had any
- * since the restore. */
+/* Finds a witness that has kept its old data directory when all other members were restored from a
+ * backup, but has not noticed that.  It cannot notice if it stopped before it had recorded the ids
+ * of the members' data directories.  Doctor can still tell: the witness has acknowledged log
+ * entries, although all other members are freshly restored and have not formed a cluster yet. */
 static bool find_unaware_witness(const struct observed_cluster *cluster, struct survivor *out)
 {
     *out = (struct survivor){ 0 };
@@ -231,8 +241,8 @@ bool doctor_check_survivors(struct report *report, const struct observed_cluster
             report_displaced_data(report, &situation);
         return true;
     }
-    /* An unfinished restore.  If an old node with data answers, the findings about its members
-     * explain that. */
+    /* Neither cluster has a leader, so a restore was done on only some of the nodes.  If a node
+     * with the old data responds, the usual findings about members already explain that. */
     if (sees_survivor_with_data(cluster))
         return false;
     for (uint32_t i = 0; i < cluster->n_survivors; i++)

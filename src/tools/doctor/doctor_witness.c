@@ -1,4 +1,8 @@
-/* doctor_witness.c - reports whether a cluster with a witness can lose a node now. */
+/* doctor_witness.c - checks a cluster that has a witness, a voter that stores no data.
+ *
+ * While a node is down, the witness acknowledges writes in its place, so those writes have fewer
+ * copies.  Afterwards the witness refuses to vote for a node that lacks them.  This file reports
+ * both situations, and a witness that adds no safety. */
 #include "doctor.h"
 
 #include <inttypes.h>
@@ -28,7 +32,9 @@ bool doctor_lacks_second_node(const struct observed_cluster *cluster)
     return count_copies(cluster) == 1 && count_role(cluster, "witness") == 1;
 }
 
-/* A healthy node may be unable to take over if a link is cut.  The quorum's finding has that. */
+/* Reports whether new writes are stored on the usual number of nodes, and which nodes could take
+ * over as leader.  That list is left out if a link is broken, because a healthy node may then be
+ * unable to take over.  The finding about the quorum explains that case. */
 static void check_copies(struct report *report, const struct observed_cluster *cluster,
                          const struct observed_node *leader)
 {
@@ -46,8 +52,9 @@ static void check_copies(struct report *report, const struct observed_cluster *c
                 leader->fewer_copies_ms / 1000, able);
 }
 
-/* With two sites, the witness refuses both nodes of the site that was behind.  Both findings must
- * name the same node to recover. */
+/* Writes the advice for a node that the witness refuses to elect because it lacks writes.  The
+ * witness may refuse several nodes, such as both nodes of one site.  Their findings must all name
+ * the same node to recover, or the operator would create two clusters. */
 static void advise_on_refusal(const struct observed_cluster *cluster,
                               const struct observed_node *node, char *out, size_t size)
 {
@@ -86,7 +93,7 @@ void doctor_check_witness(struct report *report, const struct observed_cluster *
 {
     unsigned witnesses = count_role(cluster, "witness"), copies = count_copies(cluster);
     if (doctor_lacks_second_node(cluster))
-        return; /* reported with the quorum */
+        return; /* check_quorum warns about one node with a witness. */
     if (witnesses > 1 && !cluster->from_leader)
         problem(report, "witness",
                 "on all but one, move the data directory aside and start without --witness",

@@ -1,5 +1,6 @@
-/* accounts.c - users, roles and permissions.  Both sides speak etcd's API, so the same code serves
- * an import and the way back.  That API reveals no passwords, nor their hashes. */
+/* accounts.c - reads, checks and copies users, roles and permissions.  etcd and Holdfast both serve
+ * etcd's API, so the same code copies in either direction.  That API reveals neither passwords nor
+ * their hashes, so passwords cannot be copied. */
 #include "etcd_client.h"
 #include "import.h"
 
@@ -29,8 +30,6 @@ static int report_failure(const struct etcd *etcd)
                                          : "an --etcd-user with the role root");
 }
 
-/* ---- permissions */
-
 static struct slice start_of(const Etcd__Permission *permission)
 {
     return slice_of(permission->key.data, permission->key.len);
@@ -41,6 +40,8 @@ static struct slice end_of(const Etcd__Permission *permission)
     return slice_of(permission->range_end.data, permission->range_end.len);
 }
 
+/* Returns true if the permission has a known type and covers at least one key.  An empty end means
+ * a single key, and the end "\0" means all keys from the start on. */
 static bool has_effect(const Etcd__Permission *permission)
 {
     struct slice start = start_of(permission), end = end_of(permission);
@@ -57,9 +58,11 @@ static Etcd__Permission *find_range(const Etcd__RoleResponse *role, const Etcd__
     return NULL;
 }
 
-/* etcd may list a range twice and allow the sum, whereas a second grant would replace the first.
- * Old releases also store ranges that newer ones refuse.  The role root allows everything anyway.
- */
+/* Rewrites a role's permissions so that they can be granted one by one with the same effect.
+ *
+ * etcd may list a range twice, once to read and once to write.  A second grant would replace the
+ * first, so the two are merged.  Ranges without keys are dropped, because old releases of etcd
+ * store them and newer ones refuse them.  The role root needs no permissions at all. */
 static void normalize(struct account_role *role)
 {
     Etcd__RoleResponse *granted = role->granted;
@@ -68,7 +71,8 @@ static void normalize(struct account_role *role)
     for (size_t i = 0; i < n; i++) {
         Etcd__Permission *permission = granted->perm[i];
         if (permission->key.len == 0 && permission->range_end.len > 0)
-            permission->key = (ProtobufCBinaryData){ 1, memory_new(1) }; /* the first key */
+            /* An empty start means the smallest key, "\0", which the API accepts. */
+            permission->key = (ProtobufCBinaryData){ 1, memory_new(1) };
         bool counts = has_effect(permission) && !auth_name_is_root(slice_text(role->name));
         Etcd__Permission *same = counts ? find_range(granted, permission) : NULL;
         if (same != NULL && same->permtype != permission->permtype)
@@ -80,7 +84,7 @@ static void normalize(struct account_role *role)
     }
 }
 
-/* ---- reading */
+/* ---- Reading all users and roles of a server */
 
 static bool read_users(struct etcd *etcd, struct accounts *out)
 {
@@ -159,7 +163,7 @@ static const struct account_role *find_role(const struct accounts *accounts, con
     return NULL;
 }
 
-/* ---- limits */
+/* ---- Checking users and roles against Holdfast's limits */
 
 static bool complain(const char *subject, const char *name, const char *problem)
 {
@@ -207,7 +211,7 @@ bool accounts_fit(const struct accounts *accounts)
     return fits;
 }
 
-/* ---- names that both sides have */
+/* ---- Comparing the users and roles that exist on both sides */
 
 static bool has_all_roles(const Etcd__RolesResponse *user, const Etcd__RolesResponse *wanted)
 {
@@ -235,7 +239,8 @@ bool accounts_agree(const struct accounts *source, const struct accounts *existi
         const struct account_user *user = &existing->users[i];
         const struct account_user *original = accounts_find_user(source, user->name);
         if (original != NULL && !has_all_roles(original->granted, user->granted) &&
-            !auth_name_is_root(slice_text(user->name))) /* it cannot give up the role root */
+            /* The user root is exempt, because the role root cannot be revoked from it. */
+            !auth_name_is_root(slice_text(user->name)))
             agree = complain("the user ", user->name, "exists already, with other roles");
     }
     for (size_t i = 0; i < existing->n_roles; i++) {
@@ -247,7 +252,7 @@ bool accounts_agree(const struct accounts *source, const struct accounts *existi
     return agree;
 }
 
-/* ---- adding */
+/* ---- Adding users and roles to the destination */
 
 static bool add(struct etcd *to, const char *method, const void *request)
 {
@@ -270,7 +275,8 @@ static bool add_role(struct etcd *to, const struct account_role *role)
     return ok;
 }
 
-/* etcd cannot add a password to a user later, so such a user gets a random password. */
+/* Creates a user and grants its roles.  In Holdfast the user gets no password.  etcd cannot give a
+ * password later to a user that was created without one, so there it gets a random password. */
 static bool add_user(struct etcd *to, const struct account_user *user)
 {
     Etcd__NameRequest request = ETCD__NAME_REQUEST__INIT;

@@ -1,4 +1,8 @@
-/* etcd_channel.c - gRPC over nghttp2 and a blocking socket. */
+/* etcd_channel.c - implements a gRPC client with nghttp2 on a blocking socket.
+ *
+ * A call is one HTTP/2 stream.  Each message on it has a prefix of five bytes: a flag for
+ * compression, and the size as four big-endian bytes.  The call's status arrives in the trailing
+ * headers grpc-status and grpc-message. */
 #include "etcd_channel.h"
 
 #include <holdfast/address.h>
@@ -23,18 +27,19 @@ enum { PREFIX_SIZE = 5, WINDOW_BYTES = 1 << 30, NO_STATUS = -1 };
 
 struct channel {
     const struct channel_config *config;
-    int fd; /* -1: not connected */
+    int fd; /* The socket, or -1 while the channel is not connected. */
     SSL *ssl;
     nghttp2_session *session;
 
-    /* the call */
-    int32_t stream; /* 0: it has ended */
+    /* The remaining fields describe the current call. */
+    int32_t stream; /* The id of the call's HTTP/2 stream, or 0 if the call has ended. */
     struct kv_page out, in;
-    size_t sent, taken; /* bytes of those */
+    /* `sent` bytes of `out` were passed to nghttp2, and `taken` bytes of `in` to the caller. */
+    size_t sent, taken;
     struct channel_error status;
 };
 
-/* ---- the connection */
+/* ---- Opening and closing the connection */
 
 static void disconnect(struct channel *channel)
 {
@@ -108,7 +113,9 @@ static bool start_tls(struct channel *channel, struct channel_error *error)
     }
     memcpy(host, channel->config->host, sizeof host);
     SSL_set_verify(ssl, SSL_VERIFY_PEER, NULL);
-    SSL_clear_mode(ssl, SSL_MODE_AUTO_RETRY); /* a session ticket must not make a read wait */
+    /* Without this, an SSL_read that finds only a TLS session ticket would block until data
+     * arrives, outside the poll that enforces our timeout. */
+    SSL_clear_mode(ssl, SSL_MODE_AUTO_RETRY);
     SSL_set_alpn_protos(ssl, (const unsigned char *)"\2h2", 3);
     bool is_address = X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), host) == 1;
     ERR_clear_error();
@@ -118,7 +125,7 @@ static bool start_tls(struct channel *channel, struct channel_error *error)
            fail_io(channel, error);
 }
 
-/* ---- HTTP/2 */
+/* ---- Exchanging HTTP/2 frames through nghttp2 */
 
 static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const uint8_t *name,
                      size_t name_size, const uint8_t *value, size_t size, uint8_t flags, void *arg)
@@ -178,7 +185,8 @@ static void start_session(struct channel *channel)
     nghttp2_session_set_local_window_size(channel->session, 0, 0, WINDOW_BYTES);
 }
 
-/* False with errno or OpenSSL's error. */
+/* Writes all frames that nghttp2 has queued.  Returns false if a write fails; the reason is then in
+ * errno or in OpenSSL's error queue. */
 static bool send_frames(struct channel *channel)
 {
     struct kv_page all = { 0 };
@@ -198,14 +206,15 @@ static bool send_frames(struct channel *channel)
     return sent;
 }
 
-/* Sends the pending output, and receives once. */
+/* Sends the queued frames, waits for input, and passes the bytes of one read to nghttp2. */
 static bool exchange(struct channel *channel, struct channel_error *error)
 {
     unsigned char buf[64 * 1024];
     struct pollfd readable = { .fd = channel->fd, .events = POLLIN };
     SSL *ssl = channel->ssl;
     int timeout_ms = 1000 * channel->config->timeout_s;
-    /* If the server has closed the connection, its TLS alert says more than the failed write. */
+    /* Read even if sending has failed.  A server that closed the connection may have sent a TLS
+     * alert, which explains more than the failed write does. */
     bool sent = send_frames(channel);
     ERR_clear_error();
     if (sent && (ssl == NULL || SSL_pending(ssl) == 0) && poll(&readable, 1, timeout_ms) == 0) {
@@ -225,7 +234,7 @@ static bool exchange(struct channel *channel, struct channel_error *error)
            fail(channel, error, "it does not speak gRPC");
 }
 
-/* ---- calls */
+/* ---- Making calls */
 
 static nghttp2_nv header(const char *name, const char *value)
 {
@@ -264,7 +273,7 @@ bool channel_call(struct channel *channel, const char *method, struct slice requ
         &(nghttp2_data_provider){ .read_callback = read_request }, NULL);
     if (channel->stream < 0)
         return fail(channel, error, "the connection takes no more calls");
-    send_frames(channel); /* a failure shows when receiving */
+    send_frames(channel); /* If sending fails, the next channel_receive reports the error. */
     return true;
 }
 

@@ -1,8 +1,9 @@
-/* etcd_channel.h - a blocking gRPC client: one connection, with one call at a time.
+/* etcd_channel.h - a blocking gRPC client.  A channel is one connection, which runs one call at a
+ * time.  A function that returns false describes the failure in *error.
  *
- * etcd's JSON gateway would be simpler to reach, but it may be switched off, and it does not accept
- * client certificates as identities.  A channel reads only when it is asked for a message, so a
- * server that sends faster is held back by TCP. */
+ * etcd's JSON gateway would be simpler to use than gRPC, but it may be switched off, and it does
+ * not accept client certificates as identities.  A channel reads only when the caller asks for a
+ * message, so TCP holds back a server that sends faster. */
 #ifndef TOOLS_ETCD_IMPORT_ETCD_CHANNEL_H
 #define TOOLS_ETCD_IMPORT_ETCD_CHANNEL_H
 
@@ -12,30 +13,36 @@
 struct channel_config {
     char host[256], port[6];
     bool tls;
-    const char *cacert, *cert, *key; /* files; each may be NULL */
-    char *token;                     /* of a login; or NULL */
-    int timeout_s;                   /* for which the server may be silent */
+    const char *cacert, *cert, *key; /* These are paths of PEM files, and each may be NULL. */
+    char *token;                     /* The authentication token to send with each call, or NULL. */
+    int timeout_s;                   /* A call fails if the server is silent for this long. */
 };
 
 struct channel_error {
-    int code; /* gRPC's.  GRPC_UNAVAILABLE also if the connection has failed */
+    int code; /* A gRPC status code.  A failed connection is reported as GRPC_UNAVAILABLE. */
     char text[WHY_MAX];
-    size_t size;   /* of a message that is larger than the caller allows; else 0 */
-    bool is_local; /* not a status that the server has sent */
+    /* If the error is that a message exceeded the caller's `size_max`, this is the message's size.
+     * Otherwise it is 0. */
+    size_t size;
+    /* True if this client has detected the error, and false if the server sent it. */
+    bool is_local;
 };
 
 struct channel;
-struct channel *channel_new(const struct channel_config *config /* borrowed */);
-void channel_free(struct channel *channel); /* NULL is fine */
+/* Creates a channel, which connects at its first call.  `config` must outlive the channel. */
+struct channel *channel_new(const struct channel_config *config);
+void channel_free(struct channel *channel); /* Does nothing if `channel` is NULL. */
 
-/* Begins a call with its only request, and connects if need be.  Drops an unfinished call. */
+/* Starts a call of `method`, and sends `request` as its only message.  It connects first if
+ * necessary.  If the previous call is still open, that call is abandoned. */
 bool channel_call(struct channel *channel, const char *method, struct slice request,
                   struct channel_error *error);
-/* The call's next message, borrowed until the channel is used again.  False: the call has ended,
- * or the server has been silent for too long (GRPC_DEADLINE_EXCEEDED). */
+/* Waits for the call's next message, which stays valid until the channel is used again.  Returns
+ * false if the call has ended or failed, if the message is larger than `size_max`, or if the server
+ * has been silent for too long (GRPC_DEADLINE_EXCEEDED). */
 bool channel_receive(struct channel *channel, size_t size_max, struct slice *message,
                      struct channel_error *error);
-/* After the response of a unary call: waits for its status, which must be OK. */
+/* Waits for the status that follows the response of a unary call.  Returns true if it is OK. */
 bool channel_finish(struct channel *channel, struct channel_error *error);
 
 #endif

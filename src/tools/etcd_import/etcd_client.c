@@ -1,4 +1,5 @@
-/* etcd_client.c - etcd's calls on top of a channel: logins, retries, and pages of bounded size. */
+/* etcd_client.c - makes calls of etcd's API over the gRPC connections of etcd_channel.c.  It adds
+ * logins and retries, and reads all keys in pages of bounded size. */
 #include "etcd_client.h"
 
 #include <holdfast/clock.h>
@@ -17,16 +18,16 @@ enum {
     PROBE_TIMEOUT_S = 10,
     RETRY_PAUSE_US = 200 * 1000,
     MESSAGE_MAX = 2 * VALUE_SIZE_MAX,
-    /* etcd counts all remaining keys for each page, so pages must not be small. */
+    /* A page of keys should have about this size.  etcd counts all remaining keys for each page, so
+     * small pages would make a scan slow. */
     SCAN_BYTES = 3 * 1024 * 1024,
     PAGE_KEYS_FIRST = 100,
     PAGE_KEYS = 20 * 1000,
 };
 
 static uint8_t zero_byte[1];
-static const ProtobufCBinaryData ALL_KEYS = { 1, zero_byte }; /* as both ends of a range */
-
-/* ---- opening */
+/* In etcd's API, the range that has the key "\0" as both its start and its end means all keys. */
+static const ProtobufCBinaryData ALL_KEYS = { 1, zero_byte };
 
 static bool parse_endpoint(struct channel_config *config, const char *endpoint)
 {
@@ -88,7 +89,7 @@ void etcd_close(struct etcd *etcd)
     free(etcd->config.token);
 }
 
-/* ---- calls */
+/* ---- Making calls, with logins and retries */
 
 void etcd_free(void *response)
 {
@@ -207,7 +208,8 @@ Etcd__MembersResponse *etcd_members(struct etcd *etcd)
     return etcd_call(etcd, "Cluster/MemberList", &request, &etcd__members_response__descriptor);
 }
 
-/* ---- what only a failed login reveals.  etcd 3.4 has no AuthStatus. */
+/* ---- Probing a server's authentication.  etcd 3.4 has no AuthStatus call, so these functions try
+ * a login without a password, and look at the error message. */
 
 static void try_login(struct etcd *etcd, char *name)
 {
@@ -218,12 +220,15 @@ static void try_login(struct etcd *etcd, char *name)
                        MESSAGE_MAX));
 }
 
+/* Tries a login at `url` on a new connection, without our token, and with the client certificate
+ * `cert` unless that is NULL.  The outcome is left in etcd->error. */
 static void try_as_stranger(struct etcd *etcd, const char *url, const char *cert)
 {
     struct etcd anonymous = {
         .config = { .cacert = etcd->config.cacert, .cert = cert, .key = etcd->config.key }
     };
-    char name[] = "holdfast etcd-import probe"; /* explains the failure in the server's log */
+    /* The server logs the failed login.  This user name tells its operator where that came from. */
+    char name[] = "holdfast etcd-import probe";
     if (etcd_open(&anonymous, url) || fail_invalid(&anonymous)) {
         anonymous.config.timeout_s = PROBE_TIMEOUT_S;
         try_login(&anonymous, name);
@@ -249,7 +254,7 @@ bool etcd_user_has_password(struct etcd *etcd, char *name)
     return !etcd_failed_with(etcd, "no password user");
 }
 
-/* ---- keys */
+/* ---- Reading revisions and keys */
 
 static bool has_revision(const Etcd__Header *header)
 {
@@ -304,7 +309,9 @@ struct kv_item etcd_item(const Etcd__KeyValue *kv)
                              .lease = (uint64_t)kv->lease };
 }
 
-/* A request limits only the number of keys.  A response with too many bytes is not read. */
+/* Reads the next page of a scan.  A request can limit only the number of keys, not the bytes.  So
+ * if the response turns out to be too large, it is abandoned and requested again with fewer
+ * keys. */
 static Etcd__RangeResponse *read_page(struct etcd *etcd, struct etcd_scan *scan)
 {
     Etcd__RangeRequest request = ETCD__RANGE_REQUEST__INIT;
@@ -319,7 +326,9 @@ static Etcd__RangeResponse *read_page(struct etcd *etcd, struct etcd_scan *scan)
                  scan->limit > 1 ? 2 * SCAN_BYTES : MESSAGE_MAX);
         if (page != NULL || etcd->error.code != GRPC_RESOURCE_EXHAUSTED || scan->limit == 1)
             return page;
-        size_t size = etcd->error.size > 0 ? etcd->error.size : INT32_MAX; /* gRPC's own limit */
+        /* If the server itself refused to send the response, the size is unknown.  Assume gRPC's
+         * maximum message size. */
+        size_t size = etcd->error.size > 0 ? etcd->error.size : INT32_MAX;
         scan->limit = MAX(1, scan->limit * SCAN_BYTES / size);
     }
 }
@@ -357,7 +366,7 @@ void etcd_scan_clear(struct etcd_scan *scan)
     scan->from = NULL;
 }
 
-/* ---- leases */
+/* ---- Collecting leases */
 
 static int compare_ids(const void *one, const void *other)
 {
@@ -415,7 +424,7 @@ bool etcd_granted_ttl(struct etcd *etcd, uint64_t id, uint64_t *ttl_ms)
     return true;
 }
 
-/* ---- the watch */
+/* ---- Watching all keys */
 
 bool etcd_open_watch(struct etcd *etcd, uint64_t from_revision)
 {
@@ -440,7 +449,9 @@ Etcd__WatchResponse *etcd_next_changes(struct etcd *etcd)
     if (valid && response->compact_revision != 0) {
         etcd->error =
             (struct channel_error){ GRPC_OUT_OF_RANGE, .text = "the changes are compacted" };
-    } else if (valid) { /* etcd says "permission denied" also for a token that has expired */
+    } else if (valid) {
+        /* etcd cancels a watch with "permission denied" even if the token has merely expired.
+         * Report GRPC_UNAUTHENTICATED, so that the retry logs in again. */
         etcd->error = (struct channel_error){ .code = GRPC_UNAUTHENTICATED };
         reject(etcd->error.text, "it refuses to watch all keys: %.300s", response->cancel_reason);
     }

@@ -1,5 +1,8 @@
-/* etcd_client.h - the calls to etcd that an import needs.  A function that returns false or NULL
- * leaves the reason in `error`.  Responses are freed with etcd_free. */
+/* etcd_client.h - makes the calls of etcd's API that `holdfast etcd-import` needs.  The server is
+ * either a real etcd or a Holdfast cluster, which serves the same API.
+ *
+ * A function that returns false or NULL leaves the reason in etcd->error.  Free each response with
+ * etcd_free. */
 #ifndef TOOLS_ETCD_IMPORT_ETCD_CLIENT_H
 #define TOOLS_ETCD_IMPORT_ETCD_CLIENT_H
 
@@ -13,71 +16,99 @@
 
 struct etcd {
     struct channel_config config;
-    const char *user, *password; /* NULL: no login */
-    uint64_t retry_ms;           /* how long a call is repeated while etcd is unavailable */
-    struct holdfast *db;         /* not NULL: this is the cluster, used through etcd's API */
+    const char *user, *password; /* These are NULL if the client does not log in. */
+    uint64_t retry_ms; /* For how long a failed call is retried while the server is unavailable. */
+    /* If the server is a Holdfast cluster, this is its client handle, which is used to find a node
+     * that responds.  It is NULL for a real etcd. */
+    struct holdfast *db;
     char url[300];
-    uint64_t cluster; /* its id, after etcd_revision */
+    uint64_t cluster; /* The server's cluster id.  etcd_revision sets it. */
     struct channel_error error;
     struct channel *calls, *watch;
 };
 
-/* Takes the endpoint, but does not connect yet.  False: it is not a URL. */
+/* Sets the server's address, but does not connect yet.  Returns false if `endpoint` is neither an
+ * HTTP or HTTPS URL nor HOST:PORT. */
 bool etcd_open(struct etcd *etcd, const char *endpoint);
-/* The same for a node of `db` that responds, and that the library trusts with the token. */
+/* Finds a responding node of the Holdfast cluster cluster->db, and calls etcd_open for it.  The
+ * client library chooses the node, so the token goes only to a node that the library trusts. */
 bool etcd_open_node(struct etcd *cluster);
 void etcd_close(struct etcd *etcd);
-const char *etcd_label(const struct etcd *etcd); /* for messages */
-void etcd_free(void *response);                  /* NULL is fine */
+/* Returns "etcd" or "the cluster", for messages. */
+const char *etcd_label(const struct etcd *etcd);
+void etcd_free(void *response); /* Does nothing if `response` is NULL. */
 
-/* Any unary call that may be repeated. */
+/* Makes a unary call, such as "KV/Range", and returns the response.  It logs in and retries as
+ * needed, so the request must be safe to repeat. */
 void *etcd_call(struct etcd *etcd, const char *method, const void *request,
                 const ProtobufCMessageDescriptor *response_type);
-bool etcd_revision(struct etcd *etcd, uint64_t *out); /* linearizable */
-bool etcd_is_compacted(const struct etcd *etcd);      /* that is the error */
+/* Gets the server's current revision with a linearizable read, and sets etcd->cluster. */
+bool etcd_revision(struct etcd *etcd, uint64_t *out);
+/* Returns true if the last call failed because its revision has been compacted. */
+bool etcd_is_compacted(const struct etcd *etcd);
+/* Returns true if the message of the last error contains `text`. */
 bool etcd_failed_with(const struct etcd *etcd, const char *text);
-bool etcd_oldest_revision(struct etcd *etcd, uint64_t latest, uint64_t *out); /* not compacted */
+/* Finds the oldest revision up to `latest` that is not compacted, by a binary search. */
+bool etcd_oldest_revision(struct etcd *etcd, uint64_t latest, uint64_t *out);
 Etcd__MembersResponse *etcd_members(struct etcd *etcd);
 
-/* A server's requirements for clients. */
+/* Says what a server requires of its clients. */
 struct protection {
-    bool user;        /* authentication is enabled */
-    bool certificate; /* the TLS handshake fails without one */
+    bool user;        /* True if authentication is enabled, so that clients must be a known user. */
+    bool certificate; /* True if the TLS handshake fails without a client certificate. */
 };
-/* Probes the requirements at any member's URL.  Sends no secret, and does not retry. */
+/* Finds out what the member at `url` requires of clients, by trying a login that must fail.  It
+ * sends no password or token, and does not retry.  Returns false if the answer is inconclusive. */
 bool etcd_protection(struct etcd *etcd, const char *url, struct protection *out);
-bool etcd_user_has_password(struct etcd *etcd, char *name); /* true if etcd does not say */
+/* Returns false only if etcd says that this user was created without a password. */
+bool etcd_user_has_password(struct etcd *etcd, char *name);
 
-/* All keys in order, in pages of a few MiB. */
-struct etcd_scan { /* zeros: each page at the revision that is the latest then */
+/* The state of a scan that reads all keys in order, in pages of a few MiB.  Start with a zeroed
+ * struct, optionally set `revision`, and call etcd_next_page until `ended` is true. */
+struct etcd_scan {
+    /* The revision at which all pages are read.  If it is 0, each page is read at the revision that
+     * is the latest at that moment. */
     uint64_t revision;
-    uint64_t keys, bytes; /* so far */
+    /* These count the keys read so far, and the size of their keys and values. */
+    uint64_t keys, bytes;
     uint64_t keys_left;
     bool ended;
 
+    /* The most keys to request for the next page.  It adapts to the size of the values. */
     uint64_t limit;
     Etcd__RangeResponse *page;
+    /* The key at which the next page starts, or NULL before the first page. */
     struct blob *from;
 };
-/* The page is borrowed until the next call. */
+/* Reads the next page of keys.  The scan owns the page, which stays valid until the next call or
+ * etcd_scan_clear. */
 const Etcd__RangeResponse *etcd_next_page(struct etcd *etcd, struct etcd_scan *scan);
 void etcd_scan_clear(struct etcd_scan *scan);
-struct kv_item etcd_item(const Etcd__KeyValue *kv); /* borrows */
+/* Converts one of etcd's keys to our struct.  The result points into `kv`. */
+struct kv_item etcd_item(const Etcd__KeyValue *kv);
 
-/* Lease ids in order, each once. */
+/* A growing list of lease ids.  It is sorted and free of duplicates only after etcd_add_leases.
+ * The caller frees `at`. */
 struct lease_ids {
     uint64_t *at;
     size_t n, capacity;
 };
-void lease_ids_add(struct lease_ids *ids, uint64_t id);         /* ignores 0; the order is lost, */
-bool etcd_add_leases(struct etcd *etcd, struct lease_ids *ids); /* until this adds etcd's list */
-bool etcd_granted_ttl(struct etcd *etcd, uint64_t id, uint64_t *ttl_ms); /* as granted; 0: gone */
+void lease_ids_add(struct lease_ids *ids, uint64_t id); /* Does nothing if `id` is 0. */
+/* Adds the ids of all leases that the server lists, then sorts `ids` and removes duplicates. */
+bool etcd_add_leases(struct etcd *etcd, struct lease_ids *ids);
+/* Gets the full time to live with which a lease was granted, not the time that remains.  *ttl_ms is
+ * 0 if the lease no longer exists. */
+bool etcd_granted_ttl(struct etcd *etcd, uint64_t id, uint64_t *ttl_ms);
 
-/* The changes of all keys.  After a failure, the watch has to be opened again. */
+/* Starts a watch on all keys, from `from_revision` on.  After any failure of the watch, call this
+ * again. */
 bool etcd_open_watch(struct etcd *etcd, uint64_t from_revision);
-Etcd__WatchResponse *etcd_next_changes(struct etcd *etcd); /* there must be some */
-/* After a failure: waits, or logs in again, and says whether another attempt makes sense.
- * *since_ms is 0 at the first failure of a series. */
+/* Waits for the watch's next response.  Call this only if etcd is known to have more changes,
+ * because silence ends in a timeout error. */
+Etcd__WatchResponse *etcd_next_changes(struct etcd *etcd);
+/* Call this after a failure.  Returns true, after a short pause, if the error is temporary and
+ * etcd->retry_ms has not passed yet.  An expired token is dropped, so that the next call logs in
+ * again.  *since_ms records when the failures began; set it to 0 before the first attempt. */
 bool etcd_should_retry(struct etcd *etcd, uint64_t *since_ms);
 
 #endif

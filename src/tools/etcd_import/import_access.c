@@ -1,8 +1,10 @@
-/* import_access.c - a move gives no client access that it did not have.
+/* import_access.c - makes sure that copying data between etcd and Holdfast gives no client access
+ * that it did not have before.
  *
- * The destination must be closed before it gets the first key, because it serves backups during an
- * import.  Users and roles are copied only at the cut-over: etcd has no watch for them, so an
- * earlier copy would keep the rights that etcd has revoked since. */
+ * If the source requires authentication or client certificates, the destination must require them
+ * too before it gets the first key, because it serves backups even during an import.  Users and
+ * roles are copied only at the cut-over, the last step of the import.  etcd has no watch for them,
+ * so an earlier copy would keep rights that etcd has revoked since. */
 #include "etcd_client.h"
 #include "import.h"
 
@@ -15,9 +17,8 @@
 #include <stdio.h>
 #include <string.h>
 
-/* ---- commands to paste */
-
-/* etcdctl and holdfast have the same flags for this. */
+/* Prints a command for the user to paste: `start`, the flags that connect to `to`, and `end`.
+ * These flags have the same names in etcdctl and in holdfast. */
 static void print_command(FILE *out, const char *start, const struct etcd *to, const char *end)
 {
     const char *const flags[][2] = { { " --endpoints=", to->url },
@@ -31,7 +32,7 @@ static void print_command(FILE *out, const char *start, const struct etcd *to, c
     fputs(end, out);
 }
 
-/* ---- an open destination */
+/* ---- Refusing a destination that is less protected than the source */
 
 int import_read_protection(struct etcd *etcd, struct protection *out)
 {
@@ -57,7 +58,9 @@ static void advise_authentication(const struct etcd *to)
                              : "");
 }
 
-/* Certificates do not replace users: each certificate would have full access. */
+/* Refuses the destination's member at `url` if its protection (`found`) is weaker than the source's
+ * (`wanted`).  Client certificates are no substitute for users, because every client with a
+ * certificate would have full access. */
 static int check_member(const struct move *move, struct protection wanted, const char *url,
                         struct protection found)
 {
@@ -78,7 +81,9 @@ static int check_member(const struct move *move, struct protection wanted, const
     return IMPORT_REFUSED;
 }
 
-/* Flags can differ between members.  One that is down must not prevent the move. */
+/* Checks the destination's other members too, because each may have been started with different
+ * flags.  A member that does not respond gets only a warning, so that it cannot prevent the
+ * copy. */
 static int check_other_members(const struct move *move, struct protection wanted)
 {
     struct protection found;
@@ -110,13 +115,14 @@ static int check_protection(struct move *move)
     status = import_read_protection(move->to, &found);
     if (status == COMMAND_OK)
         status = check_member(move, wanted, move->to->url, found);
-    if (status != COMMAND_OK || move->has_checked_members) /* a dead one costs a timeout */
+    /* Check the other members only once, because each one that is down costs a timeout. */
+    if (status != COMMAND_OK || move->has_checked_members)
         return status;
     move->has_checked_members = true;
     return check_other_members(move, wanted);
 }
 
-/* ---- users and roles */
+/* ---- Checking and copying users and roles */
 
 static bool has_accounts(const struct move *move)
 {
@@ -201,7 +207,9 @@ void import_advise_passwords(const struct move *move)
                 puts("    # log in with the root token as root's password");
         }
         bool exists = move->has_added_users;
-        if (!exists && strchr(name, ':') != NULL) { /* a plain `add` takes it for NAME:PASSWORD */
+        /* `etcdctl user add` would read a name with a colon as NAME:PASSWORD, unless it gets
+         * --no-password.  The password is then set by a second command. */
+        if (!exists && strchr(name, ':') != NULL) {
             print_user_command(move->to, found.user, "add --no-password", name);
             exists = true;
         }

@@ -1,8 +1,9 @@
-/* import_back.c - the way back: puts the cluster's keys, leases, users and roles into an empty
- * etcd.
+/* import_back.c - `holdfast etcd-import --back` copies a Holdfast cluster's keys, leases, users and
+ * roles into an empty etcd.
  *
- * etcd lets no client choose revisions.  So it must be ahead of the cluster already: then each key
- * looks modified to a client that remembers a revision, and none is ignored as old. */
+ * etcd does not let a client choose revisions, so the keys get new ones.  etcd's revision must
+ * therefore be at least the cluster's before the copy.  Then a client that remembers a revision
+ * sees every key as modified, and does not ignore any key as old. */
 #include "etcd_client.h"
 #include "import.h"
 
@@ -14,14 +15,16 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { TXN_OPS = 128, TXN_BYTES = 1024 * 1024 }; /* within etcd's defaults */
+/* One transaction must stay within etcd's default --max-txn-ops and --max-request-bytes. */
+enum { TXN_OPS = 128, TXN_BYTES = 1024 * 1024 };
 
 struct way_back {
     struct etcd *cluster, *etcd;
     uint64_t keys;
 };
 
-/* *exists: it has not expired in the cluster. */
+/* Grants in etcd the cluster's lease `id`, with the same id and time to live.  If the lease has
+ * expired in the cluster, it grants nothing and sets *exists to false. */
 static int grant(struct way_back *back, uint64_t id, bool *exists)
 {
     Etcd__GrantRequest request = ETCD__GRANT_REQUEST__INIT;
@@ -40,7 +43,8 @@ static int grant(struct way_back *back, uint64_t id, bool *exists)
     return is_granted ? COMMAND_OK : import_fail_etcd(back->etcd);
 }
 
-/* Leases are granted as late as possible, because their time runs from then on. */
+/* Writes `n` keys to etcd in one transaction, but skips those whose lease has expired.  Each lease
+ * is granted only now, just before its keys, because its time starts to run when it is granted. */
 static int put_group(struct way_back *back, Etcd__KeyValue *const *kvs, size_t n)
 {
     Etcd__PutRequest puts[TXN_OPS];

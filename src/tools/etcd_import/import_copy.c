@@ -1,9 +1,13 @@
-/* import_copy.c - copies etcd while its clients write, and cuts over once they have stopped.
+/* import_copy.c - copies etcd's keys while its clients still write.  Once they have stopped, it
+ * cuts over: it verifies the copy, adds leases and users, and opens the cluster to clients.
  *
- * A watch on all keys begins before the first page is read.  Each page shows the revision that is
- * the latest at that moment, so no compaction can fail it, and the changes from the watch are
- * loaded in between.  Both are idempotent.  So the copy is exact as soon as the watch has reached
- * the revision of the last page.  From then on each revision is appended, and stays in the history:
+ * A watch on all keys starts before the first page of keys is read.  Each page is read at the
+ * revision that is the latest at that moment, so a compaction in etcd cannot make it fail.  The
+ * changes from the watch are stored between the pages.  Storing a change twice does no harm.  So
+ * the copy is exact as soon as the watch has reached the revision of the last page.
+ *
+ * Up to that revision, changes are *loaded* (IMPORT_LOAD): in any order, and without a history.
+ * Later revisions are *appended* (IMPORT_APPEND): whole, in order, and kept in the history.
  *
  *     etcd      ... 100 ..... 103 .... 107   108   109
  *     pages         first     second   last
@@ -29,7 +33,8 @@
 enum {
     BATCH_BYTES = 1024 * 1024,
     POLL_US = 250 * 1000,
-    QUIET_MIN_MS = 1000, /* without a put, before a cut-over */
+    /* The import finishes only after etcd has had no put for at least this long. */
+    QUIET_MIN_MS = 1000,
     COPIES_MAX = 3,
 };
 
@@ -42,16 +47,21 @@ struct copy {
     struct etcd *etcd;
     struct target *target;
     struct move *move;
-    uint64_t position; /* the watch has delivered all changes up to this revision */
-    uint64_t exact_at; /* changes up to this revision are loaded, later ones appended */
-    uint64_t latest;   /* of all revisions that were loaded */
+    uint64_t position; /* The watch has delivered all changes up to this revision. */
+    /* The revision from which on the copy equals etcd, or UINT64_MAX until the last page is read.
+     * Changes up to it are sent with IMPORT_LOAD, and later ones with IMPORT_APPEND. */
+    uint64_t exact_at;
+    uint64_t latest; /* The highest revision of any change that was queued for IMPORT_LOAD. */
+    /* Collects the changes or leases for the next request to the cluster. */
     struct batch batch;
-    struct batch partial; /* of the revision after `position`, if that is to be appended */
-    bool in_revision;     /* the watch has delivered a part of that revision */
-    uint64_t puts;        /* from the watch */
+    /* Collects the changes of revision `position + 1` until the watch has delivered them all,
+     * because IMPORT_APPEND accepts only whole revisions. */
+    struct batch partial;
+    bool in_revision; /* True if the watch has delivered some changes of revision `position + 1`. */
+    uint64_t puts;    /* Counts the puts that the watch has delivered, to detect active clients. */
 };
 
-/* ---- batches */
+/* ---- Collecting changes in batches, and sending them to the cluster */
 
 static bool can_hold(const struct batch *batch, uint32_t n, size_t bytes)
 {
@@ -90,8 +100,9 @@ static void take_partial(struct copy *copy)
     copy->partial.items.size = copy->partial.n = 0;
 }
 
-/* ---- the watch */
+/* ---- Following etcd's changes through the watch */
 
+/* Call this when the watch has delivered all changes of revision `position + 1`. */
 static int end_revision(struct copy *copy)
 {
     int status = COMMAND_OK;
@@ -104,7 +115,9 @@ static int end_revision(struct copy *copy)
     return status;
 }
 
-/* A revision too large for one step is loaded, not appended.  That drops the earlier history. */
+/* Queues one change from the watch.  IMPORT_APPEND needs a whole revision in one request.  A
+ * revision that is too large for that is sent with IMPORT_LOAD instead, at the price that the
+ * cluster drops its history before that revision. */
 static int add_change(struct copy *copy, const struct kv_item *change)
 {
     size_t size = KV_ITEM_OVERHEAD + change->key.size + change->value.size;
@@ -131,7 +144,9 @@ static int on_event(struct copy *copy, const Etcd__Event *event)
         if (status != COMMAND_OK)
             return status;
     }
-    if (change.revision != copy->position + 1) /* old releases lose deletes at a compaction */
+    /* A revision is missing.  Old releases of etcd can lose deletes at a compaction without
+     * reporting an error. */
+    if (change.revision != copy->position + 1)
         return IMPORT_HISTORY_LOST;
     copy->in_revision = true;
     copy->puts += is_put;
@@ -148,7 +163,8 @@ static bool open_watch(struct copy *copy)
     return etcd_open_watch(copy->etcd, copy->position + 1);
 }
 
-/* Takes the changes up to this revision of etcd, and perhaps some more. */
+/* Reads from the watch until it has delivered all changes up to `revision`, and perhaps some more.
+ * If the watch fails, it is reopened where it stopped. */
 static int read_changes(struct copy *copy, uint64_t revision)
 {
     int status = COMMAND_OK;
@@ -174,8 +190,9 @@ static int read_changes(struct copy *copy, uint64_t revision)
     return status;
 }
 
-/* Afterwards the cluster is an exact copy at `position`.  Even an empty step shows whether another
- * run has taken over. */
+/* Copies all changes up to etcd's current revision, so that the cluster equals etcd at
+ * copy->position.  It sends a request even if nothing has changed, because the response shows
+ * whether another etcd-import has taken over. */
 static int catch_up(struct copy *copy)
 {
     uint64_t revision;
@@ -187,7 +204,7 @@ static int catch_up(struct copy *copy)
     return status == COMMAND_OK ? send_batch(copy, IMPORT_APPEND) : status;
 }
 
-/* ---- the first copy */
+/* ---- Copying the existing keys, page by page */
 
 static int load_page(struct copy *copy, struct etcd_scan *scan)
 {
@@ -218,7 +235,7 @@ static int load_all(struct copy *copy)
     copy->exact_at = UINT64_MAX;
     if (!etcd_revision(copy->etcd, &copy->position))
         return import_fail_etcd(copy->etcd);
-    open_watch(copy); /* a failure shows when it is read */
+    open_watch(copy); /* If this fails, read_changes notices it and retries. */
     while (status == COMMAND_OK && !scan.ended)
         status = load_page(copy, &scan);
     etcd_scan_clear(&scan);
@@ -228,7 +245,7 @@ static int load_all(struct copy *copy)
     return status;
 }
 
-/* ---- following, and the cut-over */
+/* ---- Keeping the copy up to date, and finishing the import */
 
 static int follow(struct copy *copy)
 {
@@ -247,7 +264,7 @@ static int follow(struct copy *copy)
     return status;
 }
 
-/* Counts those that still exist. */
+/* Copies the leases in `ids` that still exist in etcd, and adds their number to *n. */
 static int copy_leases(struct copy *copy, const struct lease_ids *ids, uint64_t *n)
 {
     int status = send_batch(copy, IMPORT_RESET_LEASES);
@@ -264,6 +281,8 @@ static int copy_leases(struct copy *copy, const struct lease_ids *ids, uint64_t 
     return status;
 }
 
+/* Reads all keys of etcd again at the revision of the copy, and compares their digest with the
+ * cluster's. */
 static int compare(struct copy *copy, struct survey *survey)
 {
     survey->scan.revision = copy->position;
@@ -283,7 +302,8 @@ static int compare(struct copy *copy, struct survey *survey)
     return IMPORT_INCOMPLETE;
 }
 
-/* Expiring leases also delete keys, so only a put proves that etcd still has clients. */
+/* Fails if a client has written to etcd since `since_ms`, and first waits until that is at least
+ * QUIET_MIN_MS ago.  Only puts count, because expiring leases delete keys without any client. */
 static int check_quiet(struct copy *copy, uint64_t since_ms)
 {
     while (clock_monotonic_ms() - since_ms < QUIET_MIN_MS)
@@ -308,7 +328,9 @@ static int cut_over(struct copy *copy)
     free(survey.leases.at);
     if (status == COMMAND_OK)
         status = check_quiet(copy, since_ms);
-    if (status == COMMAND_OK) /* last, so that a refused cut-over leaves no permissions behind */
+    /* Copy users and roles last, so that a failure of the earlier steps leaves no permissions
+     * behind. */
+    if (status == COMMAND_OK)
         status = import_copy_access(copy->move);
     if (status == COMMAND_OK)
         status = check_quiet(copy, since_ms);
@@ -328,7 +350,7 @@ static int run_once(struct copy *copy, bool resumes, bool follows)
     if (resumes) {
         copy->position = copy->exact_at = copy->target->revision;
         printf("continuing the copy from revision %" PRIu64 "\n", copy->position);
-        open_watch(copy); /* a failure shows when it is read */
+        open_watch(copy); /* If this fails, read_changes notices it and retries. */
     } else {
         status = load_all(copy);
     }

@@ -1,7 +1,9 @@
-/* import_dry_run.c - names everything in an etcd that an import does not carry over.
+/* import_dry_run.c - `holdfast etcd-import --dry-run` lists everything in an etcd that an import
+ * would not copy.
  *
- * What prevents the import goes to standard error, and what it leaves behind to standard output.
- * Where etcd does not reveal something, the list says so. */
+ * Data that would make the import fail goes to standard error.  Things that the import would only
+ * leave behind, such as passwords, go to standard output.  Where etcd does not reveal whether it
+ * has something, the list says so. */
 #include "etcd_channel.h"
 #include "etcd_client.h"
 #include "import.h"
@@ -30,9 +32,10 @@ static void print_name(const char *before, const char *name, const char *after)
     fputs(after, stdout);
 }
 
-/* ---- what etcd shows only by HTTP */
+/* ---- Listing what etcd reveals only over plain HTTP: v2 data, its quota and its flags */
 
-/* NULL: etcd does not serve the document, or it is too large.  The caller frees it. */
+/* Gets the document at `path` from etcd with an HTTP GET.  Returns NULL if etcd does not serve it,
+ * or it is too large.  The caller frees the result. */
 static char *fetch(const struct etcd *etcd, const char *path)
 {
     const struct channel_config *config = &etcd->config;
@@ -89,7 +92,8 @@ static void list_quota(const struct etcd *etcd)
     free(metrics);
 }
 
-/* The flags of etcd whose effect a client can notice. */
+/* These flags of etcd have an effect that clients can notice.  If etcd was started with one, the
+ * dry run prints its `advice`, which says what Holdfast offers instead. */
 static const struct {
     const char *name, *advice;
 } settings[] = {
@@ -131,7 +135,7 @@ static void list_settings(const struct etcd *etcd)
          "holdfast help server");
 }
 
-/* ---- information from gRPC */
+/* ---- Listing what etcd reveals over gRPC */
 
 static void list_access(struct etcd *etcd, const struct accounts *accounts,
                         struct protection protection)
@@ -204,8 +208,6 @@ static void list_large_value(const struct kv_item *item)
     text_quote(stdout, item->key, IMPORT_SHOWN_MAX);
     puts(", unless the nodes have --max-request-size=10MiB");
 }
-
-/* ---- the whole list */
 
 static int list_all(struct etcd *etcd, const struct accounts *accounts, bool has_accounts,
                     struct survey *survey)

@@ -1,4 +1,17 @@
-/* import_main.c - holdfast etcd-import: parses the flags, and connects to both sides. */
+/* import_main.c - `holdfast etcd-import` copies an etcd into an empty Holdfast cluster, or back.
+ * This file parses the flags, connects to both sides, and runs one of the modes.
+ *
+ *   import_copy.c     copies the keys, follows etcd's changes, and finishes the import
+ *   import_dry_run.c  lists what an import would not copy (--dry-run)
+ *   import_back.c     copies the cluster into an empty etcd (--back)
+ *   import_access.c   refuses an unprotected destination, and copies users and roles
+ *   accounts.c        reads, checks and adds users and roles
+ *   import_survey.c   reads all keys, and checks them against Holdfast's limits
+ *   import_target.c   sends the import's requests to the cluster
+ *   etcd_client.c     calls etcd's API, through etcd_channel.c
+ *
+ * In this folder, a function that returns an int prints its own errors, and returns the program's
+ * exit status. */
 #include "etcd_client.h"
 #include "import.h"
 
@@ -101,7 +114,9 @@ static int copy(struct import *import)
     move->to = import->back ? &import->etcd : cluster;
     int status =
         import->back ? import_back(move) : import_run(move, &import->target, import->follow);
-    if (move->has_added_users) /* not earlier: this takes time, while clients wait */
+    /* Finding the users that need a new password takes a login attempt for each.  So do that only
+     * now, when clients no longer wait for the import to finish. */
+    if (move->has_added_users)
         import_advise_passwords(move);
     accounts_clear(&move->source);
     accounts_clear(&move->existing);
@@ -122,7 +137,7 @@ static int use_cluster(struct import *import)
     }
     if (target->session == 0)
         return status;
-    if (target->revision == 0) /* no step was answered */
+    if (target->revision == 0) /* The cluster has not answered any request of this import. */
         fputs("holdfast: it is unknown whether the import has begun; check --endpoints, and run "
               "the command again\n",
               stderr);

@@ -1,5 +1,6 @@
-/* import_survey.c - reads all of etcd without copying it, and names what exceeds a limit.  Also
- * has the messages that all modes share. */
+/* import_survey.c - reads all keys of etcd without copying them, to compute their digest and to
+ * report those that exceed Holdfast's limits.  It also prints the progress and error messages that
+ * all modes of etcd-import share. */
 #include "etcd_client.h"
 #include "import.h"
 
@@ -39,7 +40,8 @@ void import_show_progress(const char *verb, const struct etcd_scan *scan)
 int import_fail_etcd(const struct etcd *etcd)
 {
     const char *text = etcd->error.text, *advice = "";
-    if (etcd->db != NULL) /* the flags below are for etcd */
+    /* The server is Holdfast, and the hints below name flags that apply only to a real etcd. */
+    if (etcd->db != NULL)
         advice = "";
     else if (strstr(text, "user name is empty") != NULL)
         advice = "; give --etcd-user and --etcd-password-file";
@@ -52,8 +54,6 @@ int import_fail_etcd(const struct etcd *etcd)
     return command_fail(COMMAND_NO_CLUSTER, "%s at %s: %s%s", etcd_label(etcd), etcd->url, text,
                         advice);
 }
-
-/* ---- limits */
 
 bool import_is_within(const char *subject, struct slice key, uint64_t n, const char *unit,
                       uint64_t max)
@@ -78,10 +78,9 @@ int import_refuse_data(void)
     return command_fail(IMPORT_REFUSED, "change or delete that in etcd first");
 }
 
-/* ---- reading all of etcd, without copying it */
-
-/* The leases that keys name are collected too: Holdfast, as a source, does not list the lease of a
- * key that has its own time to live. */
+/* The lease of each key is collected too, in addition to the server's list of leases.  If the
+ * source is a Holdfast cluster, that list omits the implicit lease of a key with its own time to
+ * live. */
 bool import_survey(struct etcd *etcd, struct survey *out)
 {
     for (const Etcd__RangeResponse *page;

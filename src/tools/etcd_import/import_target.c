@@ -1,5 +1,6 @@
-/* import_target.c - sends steps to POST /import.  The library finds the leader, and repeats a step
- * under an idempotency key, so an import outlasts the failure of a node. */
+/* import_target.c - sends the steps of an import (struct import_step) to the cluster's POST
+ * /import.  The client library finds the leader, and retries a step with the same idempotency key,
+ * so an import survives the failure of a node. */
 #include "import.h"
 
 #include <holdfast/base64.h>

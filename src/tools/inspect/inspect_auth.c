@@ -1,4 +1,6 @@
-/* inspect_auth.c - roles, tokens and leases as text and JSON. */
+/* inspect_auth.c - formats the commands about roles, tokens, users and leases for `holdfast
+ * inspect`.  Each has one function for text and one for JSON.  The hashes of secrets are never
+ * printed. */
 #include "inspect.h"
 
 #include <holdfast/auth.h>
@@ -10,8 +12,6 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-
-/* ---- roles */
 
 static void write_areas(FILE *out, uint32_t areas)
 {
@@ -76,8 +76,6 @@ static void write_role_json(struct json *json, const struct auth_role *role)
     json_close(json, ']');
 }
 
-/* ---- tokens */
-
 static void write_token(FILE *out, const struct auth_token *token)
 {
     fprintf(out, "%s %016" PRIx64 " %.*s:", token->certificate ? "certificate" : "token", token->id,
@@ -102,7 +100,7 @@ static void write_token_json(struct json *json, const struct auth_token *token)
         json_text(json, "expires", TIME_TEXT(token->expires_ms));
 }
 
-/* ---- edits */
+/* ---- Changes to single users and roles, as etcd's API makes them */
 
 static const char *const edit_names[] = {
     [EDIT_ENABLE] = "enable auth",
@@ -139,7 +137,7 @@ static void write_edit_json(struct json *json, const struct auth_edit *edit)
         write_permission_json(json, &edit->permission);
 }
 
-/* ---- leases; an ending lease has only its id */
+/* ---- Leases.  A command that ends a lease carries only the id, so its `ttl_ms` is 0. */
 
 static void write_lease(FILE *out, const struct lease_info *lease)
 {
@@ -162,8 +160,6 @@ static void write_lease_json(struct json *json, const struct lease_info *lease)
     if (lease->owner != 0)
         json_id(json, "token", lease->owner);
 }
-
-/* ---- any of them */
 
 void inspect_write_auth(FILE *out, struct json *json, const struct command *command)
 {

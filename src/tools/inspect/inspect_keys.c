@@ -1,7 +1,7 @@
-/* inspect_keys.c - the keys, the history and the leases of `holdfast inspect state`.
+/* inspect_keys.c - prints the keys, the history and the leases for `holdfast inspect state`.
  *
- * They are read through the state machine, a page in each view.  On a running node, later pages
- * may show a later state. */
+ * Only the state machine knows how these are stored, so they are read through it, one batch per
+ * read transaction.  If the node is running, later batches may show a later state. */
 #include "../readonly_walk.h"
 #include "inspect.h"
 
@@ -25,20 +25,21 @@ const char *const inspect_table_names[] = { "kv",   "history",     "leases", "me
 
 struct keys_walk {
     struct inspect *inspect;
-    struct json json;           /* the line that is being written */
-    struct blob *after;         /* the last key shown of a lease that has more; or NULL */
-    uint64_t lease;             /* the last one shown */
-    struct kv_position at, end; /* history: the next change; the first that is too new */
+    struct json json; /* Holds the output line that is being built, with --output=json. */
+    /* The last key listed of the current lease, or NULL if that lease has no more keys. */
+    struct blob *after;
+    uint64_t lease; /* The id of the lease that was printed last. */
+    /* For the history, `at` is the next change to print.  `end` is where the history ended when the
+     * command began, so that the command finishes even if the node keeps writing. */
+    struct kv_position at, end;
 };
-
-/* ---- lines */
 
 static bool wants_more(const struct keys_walk *walk)
 {
     return walk->inspect->shown < walk->inspect->limit;
 }
 
-/* NULL: the line is text. */
+/* Starts an output line.  Returns the JSON object to fill in, or NULL if the output is text. */
 static struct json *begin_line(struct keys_walk *walk)
 {
     if (!walk->inspect->json)
@@ -76,8 +77,6 @@ static void write_item_json(struct json *json, const struct kv_item *item)
         json_id(json, "lease", item->lease);
 }
 
-/* ---- keys */
-
 static bool show_key(void *arg, const struct kv_item *item, struct key_lease lease, bool is_damaged)
 {
     (void)lease;
@@ -103,7 +102,8 @@ static bool show_key(void *arg, const struct kv_item *item, struct key_lease lea
     return wants_more(walk);
 }
 
-/* A line for `holdfast import`. */
+/* Prints a key in the format that `holdfast import` reads.  A damaged key is skipped with a
+ * warning. */
 static bool export_key(void *arg, const struct kv_item *item, struct key_lease lease,
                        bool is_damaged)
 {
@@ -128,8 +128,6 @@ static bool export_key(void *arg, const struct kv_item *item, struct key_lease l
     return wants_more(walk);
 }
 
-/* ---- the history */
-
 static void show_change(struct keys_walk *walk, const struct kv_change *change)
 {
     const char *type = change->deleted ? "delete" : "put";
@@ -150,7 +148,8 @@ static void show_change(struct keys_walk *walk, const struct kv_change *change)
     end_line(walk);
 }
 
-/* From the oldest complete revision up to the revision of the first view. */
+/* Prints the next batch of changes.  Over all calls, the output runs from the oldest revision whose
+ * changes are all still stored to the revision that was the latest at the first call. */
 static enum err show_changes(void *arg, struct statemachine *sm, bool *done)
 {
     struct keys_walk *walk = arg;
@@ -174,8 +173,6 @@ static enum err show_changes(void *arg, struct statemachine *sm, bool *done)
     return err;
 }
 
-/* ---- leases */
-
 static void show_leased_key(struct keys_walk *walk, struct slice key)
 {
     struct json *json = begin_line(walk);
@@ -189,7 +186,8 @@ static void show_leased_key(struct keys_walk *walk, struct slice key)
     end_line(walk);
 }
 
-/* One page of the current lease's keys.  Leaves a cursor if there are more. */
+/* Prints the next batch of the keys that are attached to the lease walk->lease.  If more keys
+ * remain, walk->after is set to the key after which to continue, and otherwise to NULL. */
 static enum err show_leased_keys(struct keys_walk *walk, struct statemachine *sm)
 {
     struct list_result page = { 0 };
@@ -206,7 +204,8 @@ static enum err show_leased_keys(struct keys_walk *walk, struct statemachine *sm
     return err;
 }
 
-/* Each lease, followed by its keys. */
+/* Prints each lease followed by its keys, and returns after about PAGE_KEYS_MAX lines.  The next
+ * call continues from there. */
 static enum err show_leases(void *arg, struct statemachine *sm, bool *done)
 {
     struct keys_walk *walk = arg;
@@ -228,8 +227,6 @@ static enum err show_leases(void *arg, struct statemachine *sm, bool *done)
     return err;
 }
 
-/* ---- the walk */
-
 static void print_view(void *arg)
 {
     const struct keys_walk *walk = arg;
@@ -241,7 +238,7 @@ enum err inspect_walk_keys(struct inspect *inspect, struct readonly *readonly)
     struct keys_walk keys = { .inspect = inspect, .at = { .revision = 1 } };
     struct walk walk = { .readonly = readonly, .arg = &keys, .after_view = print_view };
     if (inspect->prefix.size > KEY_SIZE_MAX)
-        return OK; /* no key is this long */
+        return OK; /* No key can have such a long prefix. */
     if (inspect->table == INSPECT_KV)
         return walk_keys(&walk, inspect->prefix, inspect->export ? export_key : show_key);
     enum err err = walk_statemachine(

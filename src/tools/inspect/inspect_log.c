@@ -1,4 +1,5 @@
-/* inspect_log.c - `holdfast inspect log`: a line for each entry. */
+/* inspect_log.c - `holdfast inspect log` prints one line of text or JSON for each Raft log entry.
+ * It also reports damaged and missing entries, and continues after them. */
 #include "../readonly_walk.h"
 #include "inspect.h"
 
@@ -21,7 +22,7 @@
 
 enum { OPS_SHOWN_MAX = 8, PREVIEW_MAX = 48 };
 
-/* ---- operations */
+/* ---- Formatting the operations of a write, such as set, delete and compare */
 
 static const char *op_name(const struct kv_op *op)
 {
@@ -169,7 +170,7 @@ static void write_op_json(struct json *json, const struct kv_op *op)
     json_close(json, '}');
 }
 
-/* ---- configurations */
+/* ---- Formatting the cluster's membership */
 
 static const char *role_of(const struct raft_member *member)
 {
@@ -213,7 +214,7 @@ static void write_configuration_json(struct json *json, const struct configurati
     json_close(json, ']');
 }
 
-/* ---- entries */
+/* ---- Decoding and formatting a whole log entry */
 
 struct decoded {
     enum { NOOP, PROGRAM, ANNOUNCE, OTHER, CONFIGURATION, NO_COMMAND, DAMAGED } kind;
@@ -320,7 +321,7 @@ static void write_auth_json(struct json *json, const struct command *command)
         inspect_write_auth(NULL, json, command);
 }
 
-/* Prints as many operations as fit. */
+/* Prints the first OPS_SHOWN_MAX operations, and the number of the remaining ones. */
 static void write_ops(FILE *out, const struct command *command)
 {
     for (uint32_t i = 0; i < command->n && i < OPS_SHOWN_MAX; i++) {
@@ -331,6 +332,8 @@ static void write_ops(FILE *out, const struct command *command)
         fprintf(out, "; and %" PRIu32 " more", command->n - OPS_SHOWN_MAX);
 }
 
+/* Returns true if the entry is a command whose header may name a client's token and an idempotency
+ * key. */
 static bool may_have_header(const struct decoded *decoded)
 {
     return decoded->kind == PROGRAM || decoded->kind == OTHER;
@@ -429,7 +432,7 @@ void inspect_write_entry(FILE *out, bool json, const struct readonly_entry *entr
     }
 }
 
-/* ---- the walk */
+/* ---- Scanning the log */
 
 static void write_missing(struct inspect *inspect, raft_index from, raft_index to)
 {
@@ -462,19 +465,24 @@ static bool on_entry(void *arg, const struct readonly_entry *entry, raft_index e
     return ++inspect->shown < inspect->limit && entry->index < inspect->to;
 }
 
-/* Lowers inspect->to to the last entry.  False with the exit status: there is nothing to show. */
+/* Checks --first and --last against the log, and lowers inspect->to to the log's last entry.
+ * Returns false if there is nothing to print.  If the flags are the reason, it also prints an error
+ * and sets *status. */
 static bool find_range(struct inspect *inspect, struct readonly *readonly, int *status)
 {
     raft_index first, last;
     uint64_t base = 0;
     char holds[80] = "is empty";
-    if (readonly_bounds(readonly, &first, &last) != OK) { /* show what can be read */
+    /* The log is damaged, so its range is unknown.  Print whatever entries can still be read. */
+    if (readonly_bounds(readonly, &first, &last) != OK) {
         inspect->damaged++;
         return true;
     }
     readonly_number(readonly, "base_index", &base);
     if (last == 0 && inspect->from == 0 && inspect->to == UINT64_MAX)
-        return false; /* nothing was ever written, or all is in the state */
+        /* An empty log is not an error: the node has no entries yet, or has dropped them all after
+         * applying them. */
+        return false;
     if (last > 0 && inspect->from <= last && inspect->to > base) {
         inspect->to = inspect->to < last ? inspect->to : last;
         return true;

@@ -1,4 +1,5 @@
-/* inspect_main.c - parses the flags of `holdfast inspect`, and runs its subcommand: log, state or
+/* inspect_main.c - `holdfast inspect` prints the contents of a node's data directory, whether the
+ * node is running or not.  This file parses the flags, and runs the subcommand log, state or
  * meta. */
 #include "../offline.h"
 #include "inspect.h"

@@ -1,4 +1,5 @@
-/* inspect_meta.c - `holdfast inspect meta`: metadata of both environments. */
+/* inspect_meta.c - `holdfast inspect meta` prints, for both the log and the state, the rows of the
+ * `meta` table, the number of entries and the size of the file. */
 #include "inspect.h"
 
 #include <holdfast/blob.h>
@@ -33,7 +34,8 @@ static bool on_row(void *arg, struct slice key, struct slice text)
         return true;
     }
     fprintf(out, "  %-22.*s ", (int)key.size, (const char *)key.data);
-    const char *at = text.data, *end = at + text.size; /* some rows have several lines */
+    /* A row's text may have several lines.  Indent the later ones to line up with the first. */
+    const char *at = text.data, *end = at + text.size;
     while (at < end) {
         const char *newline = memchr(at, '\n', (size_t)(end - at));
         const char *stop = newline != NULL ? newline : end;
@@ -119,7 +121,9 @@ static int show(struct inspect *inspect, enum readonly_env which)
     enum err err = readonly_begin(readonly);
     if (err == OK)
         err = readonly_stats(readonly, &facts.stats);
-    enum err damage = OK; /* reported after the rows, which an operator then needs most */
+    /* Damage to the log's entries is reported only at the end.  The `meta` rows are printed first,
+     * because an operator with a damaged log needs them most. */
+    enum err damage = OK;
     if (err == OK && which == READONLY_LOG)
         damage = readonly_bounds(readonly, &facts.first, &facts.last);
     facts.count = facts.last > 0 ? facts.last - facts.first + 1 : 0;

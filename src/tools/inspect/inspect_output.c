@@ -1,5 +1,6 @@
-/* inspect_output.c - what the three parts of `holdfast inspect` share: opening, errors, and output
- * that is buffered until no view is open. */
+/* inspect_output.c - opens and closes the log or the state for the subcommands of `holdfast
+ * inspect`, and buffers their output in memory.  Printing can block, so it must wait until no LMDB
+ * read transaction is open. */
 #include "../offline.h"
 #include "inspect.h"
 

@@ -1,5 +1,6 @@
-/* inspect_state.c - `holdfast inspect state`: a line for each item that is on the disk.  This file
- * has the tables whose rows src/wire can decode; the others are in inspect_keys.c. */
+/* inspect_state.c - `holdfast inspect state` prints one line for each item in a table of the
+ * state's file.  This file decodes the tables members, auth, idempotency and meta row by row.
+ * Keys, history and leases need the state machine, and are printed by inspect_keys.c. */
 #include "../readonly_walk.h"
 #include "inspect.h"
 
@@ -19,7 +20,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-/* ---- idempotency keys, with their stored results */
+/* ---- The idempotency table has a row with the stored result for each idempotency key.  One more
+ * row, with a key of one byte, holds the clock by which those results expire. */
 
 static bool is_idempotency_row(const struct readonly_item *item)
 {
@@ -67,8 +69,9 @@ static void write_idempotency_row(FILE *out, struct json *json, const struct rea
         json_id(json, "token", row.owner);
 }
 
-/* ---- one item */
+/* ---- Decoding and formatting one row */
 
+/* Returns true for the row of the auth table that holds the time by which tokens expire. */
 static bool is_clock(const struct readonly_item *item)
 {
     return item->table == TABLE_AUTH && item->key.size == 1;
@@ -91,7 +94,8 @@ void inspect_write_member_json(struct json *json, const struct member_info *memb
     json_bytes(json, "http_addr", member->http_addr);
 }
 
-/* Eight bytes, big-endian. */
+/* Prints the time by which tokens expire.  It is stored in milliseconds, as eight big-endian
+ * bytes. */
 static void write_clock(FILE *out, struct json *json, struct slice content)
 {
     const char *time = TIME_TEXT(big_endian_get(content.data, 8));
@@ -114,6 +118,8 @@ static void write_damaged(FILE *out, struct json *json, const struct readonly_it
             COUNTED(item->content.size, "byte"));
 }
 
+/* Returns false if the row is damaged.  Members, roles and tokens are stored as the commands that
+ * created them, so for their rows it also fills in *command. */
 static bool decode(const struct readonly_item *item, struct command *command)
 {
     if (item->err != OK)
@@ -177,8 +183,6 @@ void inspect_write_item(FILE *out, bool as_json, const struct readonly_item *ite
     else
         fputc('\n', out);
 }
-
-/* ---- the walk */
 
 static bool on_item(void *arg, const struct readonly_item *item)
 {
