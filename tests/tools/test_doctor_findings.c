@@ -1,6 +1,9 @@
 /* test_doctor_findings.c - the findings that holdfast doctor derives from observations of a
  * cluster. */
-#include "src/tools/doctor/doctor.h"
+#include "src/tools/doctor/doctor_cluster.h"
+#include "src/tools/doctor/doctor_diagnose.h"
+#include "src/tools/doctor/doctor_report.h"
+#include "src/tools/doctor/observed_cluster.h"
 #include "tests/support/test.h"
 
 #include <stdlib.h>

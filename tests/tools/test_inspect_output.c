@@ -1,5 +1,6 @@
 /* test_inspect_output.c - entries, items, bytes, times and sizes as inspect prints them. */
-#include "src/tools/inspect/inspect.h"
+#include "src/tools/inspect/inspect_log.h"
+#include "src/tools/inspect/inspect_state.h"
 #include "tests/support/test.h"
 
 #include <holdfast/auth.h>

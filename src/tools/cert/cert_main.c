@@ -1,7 +1,9 @@
 /* cert_main.c - parses the flags of `holdfast cert`, and runs its subcommand: init, issue, show or
  * revoke. */
-#include "cert.h"
 
+#include "cert_issue.h"
+#include "cert_names.h"
+#include "cert_show.h"
 #include <holdfast/command_line.h>
 #include <holdfast/tools.h>
 

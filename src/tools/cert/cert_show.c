@@ -1,7 +1,9 @@
 /* cert_show.c - `holdfast cert show` prints the certificates in a file, or those that a server
  * presents.  It checks their dates, but does not verify who has signed them. */
-#include "cert.h"
 
+#include "cert_show.h"
+#include "cert_issue.h"
+#include "cert_names.h"
 #include <holdfast/address.h>
 #include <holdfast/blob.h>
 #include <holdfast/command_line.h>

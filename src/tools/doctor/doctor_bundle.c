@@ -1,13 +1,12 @@
 /* doctor_bundle.c - `holdfast doctor --bundle` writes one JSON file for a bug report, with the
  * findings and each node's status.  It requests only documents that never contain a key, a value or
  * a secret, so nothing has to be filtered out. */
-#include "doctor.h"
+
+#include "doctor_bundle.h"
 
 #include <holdfast/blob.h>
-#include <holdfast/client.h>
 #include <holdfast/clock.h>
 #include <holdfast/command_line.h>
-#include <holdfast/json.h>
 #include <holdfast/shortage.h>
 #include <holdfast/text.h>
 

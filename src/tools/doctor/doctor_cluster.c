@@ -4,14 +4,11 @@
  * stores the responses in a struct observed_cluster.  One such round is a sample.  If the sample
  * looks like a passing state, such as an election, it waits and samples again.  Then
  * doctor_diagnose.c turns the last sample into findings. */
-#include "doctor.h"
 
 #include <holdfast/api.h>
 #include <holdfast/blob.h>
-#include <holdfast/client.h>
 #include <holdfast/clock.h>
 #include <holdfast/command_line.h>
-#include <holdfast/connect.h>
 #include <holdfast/json_tree.h>
 #include <holdfast/limits.h>
 #include <holdfast/member_report.h>
@@ -25,6 +22,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "doctor_bundle.h"
+#include "doctor_cluster.h"
+#include "doctor_diagnose.h"
+#include "doctor_identity.h"
 
 enum { SAMPLES_MAX = 3, LINK_SAMPLES_MAX = 5, RESAMPLE_MS = 700 };
 

@@ -5,7 +5,6 @@
  * A "node" here is a process at an HTTP address that doctor has tried, and a "member" is an entry
  * in the cluster's configuration.  Many findings come from matching the two lists.  This code does
  * no I/O except printing, so tests can pass it any cluster. */
-#include "doctor.h"
 
 #include <holdfast/address.h>
 #include <holdfast/arithmetic.h>
@@ -20,6 +19,15 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "doctor_diagnose.h"
+#include "doctor_identity.h"
+#include "doctor_names.h"
+#include "doctor_nodes.h"
+#include "doctor_recovery.h"
+#include "doctor_split.h"
+#include "doctor_survivors.h"
+#include "doctor_witness.h"
 
 enum { BACKUP_AGE_MAX_HOURS = 48 };
 
@@ -267,14 +275,14 @@ static void check_one_way(struct report *report, const struct observed_cluster *
 {
     const struct observed_node *from;
     const struct observed_link *link = failed_link(cluster, member, true, &from);
-    char todo[ADDRESS_MAX + 100] = "";
+    char advice[ADDRESS_MAX + 100] = "";
     if (link == NULL)
         return;
     bool is_mistake = strcmp(link->step, "resolve") == 0 || strcmp(link->step, "tls") == 0;
     if (is_mistake)
-        advise_link(link, todo, sizeof todo);
-    report_finding(report, is_mistake ? FINDING_WARNING : FINDING_NOTE, member_label(member), todo,
-                   "%s cannot dial it at %s (%s); the link works, because it calls back",
+        advise_link(link, advice, sizeof advice);
+    report_finding(report, is_mistake ? FINDING_WARNING : FINDING_NOTE, member_label(member),
+                   advice, "%s cannot dial it at %s (%s); the link works, because it calls back",
                    node_label(from), link->raft_addr, link->why);
 }
 
@@ -289,9 +297,9 @@ static bool check_links(struct report *report, const struct observed_cluster *cl
     if (link == NULL || (!responds && strcmp(link->step, "resolve") != 0 &&
                          strcmp(link->step, "tls") != 0 && strcmp(link->step, "protocol") != 0))
         return false;
-    char todo[ADDRESS_MAX + 100];
-    advise_link(link, todo, sizeof todo);
-    problem(report, member_label(member), todo, "%s%s cannot reach it at %s: %s",
+    char advice[ADDRESS_MAX + 100];
+    advise_link(link, advice, sizeof advice);
+    problem(report, member_label(member), advice, "%s%s cannot reach it at %s: %s",
             responds ? "answers here, but " : "",
             strcmp(from->state, "leader") == 0 ? "the leader" : node_label(from), link->raft_addr,
             link->why);
@@ -323,7 +331,7 @@ static bool is_blocked_from_leader(const struct observed_cluster *cluster,
 static void check_packet_sizes(struct report *report, const struct observed_cluster *cluster,
                                const struct observed_member *member)
 {
-    char host[256], why[ADDRESS_WHY_MAX], todo[sizeof host + 256];
+    char host[256], why[ADDRESS_WHY_MAX], advice[sizeof host + 256];
     uint16_t port;
     for (const struct observed_node *from = cluster->nodes;
          from < cluster->nodes + cluster->n_nodes; from++) {
@@ -331,13 +339,13 @@ static void check_packet_sizes(struct report *report, const struct observed_clus
         if (link == NULL || !doctor_in_cluster(cluster, from))
             continue;
         snprintf(
-            todo, sizeof todo,
+            advice, sizeof advice,
             "suspect the MTU of a VPN or an overlay%s; on the sender's machine, lower the size "
             "until this ping gets a reply, and set the MTU to that size plus 28: ping -M do -s "
             "1472 %s",
             link->blocked ? ", or a firewall or proxy" : "",
             address_parse(member->raft_addr, false, host, &port, why) ? host : "HOST");
-        report_finding(report, link->blocked ? FINDING_PROBLEM : FINDING_WARNING, "network", todo,
+        report_finding(report, link->blocked ? FINDING_PROBLEM : FINDING_WARNING, "network", advice,
                        "the link from %s to %s %s", node_label(from), member_label(member),
                        link->blocked ? "carries heartbeats, but no entries"
                                      : "loses large packets, so small ones are sent");
@@ -351,28 +359,28 @@ static void check_member(struct report *report, const struct observed_cluster *c
     const struct observed_node *replacement = find_replacement(cluster, member);
     bool reachable = is_reachable(cluster, member);
     const char *name = member_label(member);
-    char todo[2 * ADDRESS_MAX + 300];
+    char advice[2 * ADDRESS_MAX + 300];
     const char *at = member->http_addr[0] != '\0' ? member->http_addr : member->raft_addr;
     if (node != NULL && doctor_rejects_leader(cluster, node)) {
         doctor_report_rejection(report, node);
         return;
     }
     check_packet_sizes(report, cluster, member);
-    advise_recovery(cluster, member, todo, sizeof todo);
+    advise_recovery(cluster, member, advice, sizeof advice);
     if (doctor_has_other_directory(cluster, member->id)) {
-        problem(report, name, todo, "came back with another data directory, and is refused");
+        problem(report, name, advice, "came back with another data directory, and is refused");
         return;
     }
     check_one_way(report, cluster, member);
     if (check_links(report, cluster, member, node != NULL) && node != NULL)
         return;
     if (!reachable && !doctor_is_voter(member)) {
-        snprintf(todo, sizeof todo, "start it, or remove it: holdfast member remove %s",
+        snprintf(advice, sizeof advice, "start it, or remove it: holdfast member remove %s",
                  doctor_member_argument(cluster, member));
-        warning(report, name, todo, "is a learner that %s",
+        warning(report, name, advice, "is a learner that %s",
                 cluster->from_leader ? "the leader cannot reach" : "does not answer");
     } else if (node == NULL && replacement != NULL)
-        problem(report, name, todo, "the node at %s belongs to another cluster%s", at,
+        problem(report, name, advice, "the node at %s belongs to another cluster%s", at,
                 is_bootstrapping(cluster) ? ""
                 : lineage_supersedes(replacement->lineage, lineage_of(cluster))
                     ? ", which was restored from a backup of this one"
@@ -380,7 +388,7 @@ static void check_member(struct report *report, const struct observed_cluster *c
     else if (node == NULL && refusal_by(cluster, member) != NULL)
         problem(report, name, "", "is running, but refuses: %s", refusal_by(cluster, member));
     else if (node == NULL && !reachable)
-        problem(report, name, todo, "does not answer at %s%s", at,
+        problem(report, name, advice, "does not answer at %s%s", at,
                 cluster->from_leader ? ", and the leader cannot reach it" : "");
     else if (node == NULL && (!cluster->from_leader || doctor_is_witness(member)))
         passed(report, name, "is running: another member hears from it");
@@ -415,7 +423,7 @@ static const struct observed_node *successor_of(const struct observed_cluster *c
 
 static void check_non_members(struct report *report, const struct observed_cluster *cluster)
 {
-    char todo[ADDRESS_MAX + 100];
+    char advice[ADDRESS_MAX + 100];
     for (uint32_t i = 0; i < cluster->n_nodes; i++) {
         const struct observed_node *node = &cluster->nodes[i];
         bool member = false;
@@ -424,11 +432,11 @@ static void check_non_members(struct report *report, const struct observed_clust
         if (member || cluster->n_members == 0 ||
             (node->responds && !doctor_in_cluster(cluster, node)))
             continue;
-        snprintf(todo, sizeof todo,
+        snprintf(advice, sizeof advice,
                  "stop it; to add it again, move its data directory aside and use --join=%s",
                  join_address(cluster, NULL));
         if (node->responds)
-            warning(report, node_label(node), todo, "is no longer a member of its cluster");
+            warning(report, node_label(node), advice, "is no longer a member of its cluster");
         else
             passed(report, node->url, "no node here, and none is expected");
     }
@@ -439,7 +447,7 @@ static void report_foreign_node(struct report *report, const struct observed_clu
 {
     const struct observed_node *successor = successor_of(cluster, node);
     const char *join = join_address(cluster, NULL);
-    char todo[ADDRESS_MAX + 200];
+    char advice[ADDRESS_MAX + 200];
     if (doctor_check_split(report, cluster, node, successor))
         return;
     for (uint32_t i = 0; i < cluster->n_members; i++) {
@@ -448,17 +456,17 @@ static void report_foreign_node(struct report *report, const struct observed_clu
         if (successor == NULL && is_in_place_of(cluster, node, &cluster->members[i]))
             return; /* check_member has already reported this node. */
     }
-    snprintf(todo, sizeof todo,
+    snprintf(advice, sizeof advice,
              "%s, stop it, move its data directory away, and start it with its flags, but with "
              "--join=%s instead of --peers",
              successor == NULL ? "to add it to this cluster" : "if its majority is lost", join);
     if (successor != NULL)
-        problem(report, node_label(node), todo,
+        problem(report, node_label(node), advice,
                 "still belongs to the old cluster %s, which %s left by a recovery or restore",
                 node->cluster, node_label(successor));
     else
-        problem(report, node_label(node), todo, "is in cluster %s, but %s is in %s", node->cluster,
-                node_label(first), first->cluster);
+        problem(report, node_label(node), advice, "is in cluster %s, but %s is in %s",
+                node->cluster, node_label(first), first->cluster);
 }
 
 static void check_cluster_ids(struct report *report, const struct observed_cluster *cluster)
@@ -476,7 +484,7 @@ static void check_cluster_ids(struct report *report, const struct observed_clust
  * the lowest address, because the nodes' logs give the same advice. */
 static void report_bootstrap(struct report *report, const struct observed_cluster *cluster)
 {
-    char todo[3 * ADDRESS_MAX + 500] = "check that all members can reach each other";
+    char advice[3 * ADDRESS_MAX + 500] = "check that all members can reach each other";
     const char *first = NULL;
     bool restored = false, missing = false, refused = false;
     for (uint32_t i = 0; i < cluster->n_members; i++) {
@@ -494,16 +502,17 @@ static void report_bootstrap(struct report *report, const struct observed_cluste
     snprintf(recover, sizeof recover,
              "run `holdfast recover --from-cluster=%s` with its flags and ", cluster->id);
     if (refused)
-        strcpy(todo, "some run in another cluster; if it has a leader, each waiting node's log has "
-                     "the command to join it");
+        strcpy(advice,
+               "some run in another cluster; if it has a leader, each waiting node's log has "
+               "the command to join it");
     else if (missing && first != NULL)
-        snprintf(todo, sizeof todo,
+        snprintf(advice, sizeof advice,
                  "start the missing members; if they have never run and cannot start now, stop the "
                  "nodes; on %s %sstart with `--peers=%s`; on the others, now or later, %sstart "
                  "with `--join=%s` instead of --peers; each node's log has its whole command",
                  first, restored ? recover : "", first,
                  restored ? "move the data directory aside and " : "", first);
-    problem(report, "leader", todo,
+    problem(report, "leader", advice,
             "no leader yet: a new cluster forms once all of its initial members have started");
 }
 
@@ -588,15 +597,15 @@ static void report_lost_majority(struct report *report, const struct observed_cl
                                  unsigned reachable, unsigned voters)
 {
     const struct observed_node *best = doctor_node_to_recover(cluster);
-    char todo[2 * HOLDFAST_URL_MAX + 200];
-    int used = snprintf(todo, sizeof todo,
+    char advice[2 * HOLDFAST_URL_MAX + 200];
+    int used = snprintf(advice, sizeof advice,
                         "start more of them; if their disks are lost for good, see A LOST MAJORITY "
                         "in holdfast(1)");
     if (best != NULL)
-        snprintf(todo + used, sizeof todo - (size_t)used,
+        snprintf(advice + used, sizeof advice - (size_t)used,
                  ": of the nodes that answer here, none has more data than %s at %s",
                  node_label(best), best->url);
-    problem(report, "quorum", todo,
+    problem(report, "quorum", advice,
             "%u of %s %s up, and a majority is %u: the cluster is unavailable", reachable,
             COUNTED(voters, "voter"), reachable == 1 ? "is" : "are", voters / 2 + 1);
 }
@@ -612,14 +621,14 @@ static void check_quorum(struct report *report, const struct observed_cluster *c
     unsigned voters = count.all, reachable = count.reachable, majority = voters / 2 + 1;
     if (voters == 0 || is_bootstrapping(cluster) || (witness_refuses && reachable >= majority))
         return;
-    char todo[ADDRESS_MAX + 100];
-    snprintf(todo, sizeof todo,
+    char advice[ADDRESS_MAX + 100];
+    snprintf(advice, sizeof advice,
              "add a second node: start it with an empty --data-dir and --join=%s",
              join_address(cluster, NULL));
     if (reachable < majority)
         report_lost_majority(report, cluster, reachable, voters);
     else if (doctor_lacks_second_node(cluster))
-        warning(report, "quorum", todo,
+        warning(report, "quorum", advice,
                 "one node and a witness: the data has one copy, and no member may fail");
     else if (voters == 1)
         warning(report, "quorum", "add two members",

@@ -3,8 +3,12 @@
  *
  * This file checks which files exist, the free disk space, and that the log continues where the
  * state ends.  doctor_meta.c, doctor_state.c and doctor_log.c then check the contents. */
+#include "doctor_directory.h"
 #include "../offline.h"
-#include "doctor.h"
+#include "directory_check.h"
+#include "doctor_log.h"
+#include "doctor_meta.h"
+#include "doctor_state.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/command_line.h>
@@ -60,34 +64,34 @@ static void check_leftovers(struct directory_check *check)
  * a snapshot, because they may hold writes that the snapshot lacks. */
 static void check_set_aside(struct directory_check *check)
 {
-    char path[sizeof check->path + 32], *todo;
+    char path[sizeof check->path + 32], *advice;
     for (unsigned slot = 0; slot < SET_ASIDE_STATES_MAX; slot++) {
         snprintf(path, sizeof path, "%s/%s", check->path, set_aside_folder(slot));
         if (access(path, F_OK) != 0)
             continue;
         char *recover = server_tool_command("recover", path);
-        require_memory(asprintf(&todo,
+        require_memory(asprintf(&advice,
                                 "to read it, run `%s`, and start a node with those two flags and "
                                 "free ports; then move the folder away, because this node keeps "
                                 "at most %d",
                                 recover, SET_ASIDE_STATES_MAX) >= 0);
-        warning(check->report, "set aside", todo,
+        warning(check->report, "set aside", advice,
                 "%s has a state that a snapshot replaced: it may hold the only copy of "
                 "acknowledged writes",
                 path);
         free(recover);
-        free(todo);
+        free(advice);
     }
     if (check->directory.entries_set_aside) {
         snprintf(path, sizeof path, "%s/" SET_ASIDE_ENTRIES_DIRECTORY, check->path);
         char *inspect = server_tool_command("inspect log --output=json", path);
-        require_memory(asprintf(&todo, "to read them, run `%s`", inspect) >= 0);
-        noted(check->report, "set aside", todo,
+        require_memory(asprintf(&advice, "to read them, run `%s`", inspect) >= 0);
+        noted(check->report, "set aside", advice,
               "%s has log entries that a snapshot did not include; they were never acknowledged, "
               "unless a member has lost data",
               path);
         free(inspect);
-        free(todo);
+        free(advice);
     }
 }
 
@@ -99,13 +103,13 @@ static void check_layout(struct directory_check *check)
     check_leftovers(check);
     check_set_aside(check);
     if (!found->log)
-        problem(report, "directory", doctor_advice(check),
+        problem(report, "directory", directory_check_advice(check),
                 "log/data.mdb is missing: the node's votes and entries are gone");
     if (!found->state && swapping)
         warning(report, "directory", "start the node",
                 "the installation of a snapshot was interrupted; the next start finishes it");
     else if (!found->state)
-        problem(report, "directory", doctor_advice(check), "state/data.mdb is missing");
+        problem(report, "directory", directory_check_advice(check), "state/data.mdb is missing");
 }
 
 static void check_disk(struct directory_check *check)
@@ -140,11 +144,11 @@ static struct readonly *open_one(struct directory_check *check, enum readonly_en
     struct readonly *readonly;
     if (which == READONLY_LOG ? !check->directory.log : !check->directory.state)
         return NULL;
-    doctor_guard(check, which);
+    directory_check_guard(check, which);
     enum err err = readonly_open(check->path, which, &readonly, message);
     if (err != OK)
         problem(check->report, which == READONLY_LOG ? "log" : "state",
-                err == ERR_CORRUPT ? doctor_advice(check) : "", "%s", message);
+                err == ERR_CORRUPT ? directory_check_advice(check) : "", "%s", message);
     return readonly;
 }
 
@@ -154,7 +158,7 @@ static bool begin(struct directory_check *check, struct readonly *readonly, cons
         return false;
     enum err err = readonly_begin(readonly);
     if (err != OK)
-        problem(check->report, name, err == ERR_IO ? "" : doctor_advice(check),
+        problem(check->report, name, err == ERR_IO ? "" : directory_check_advice(check),
                 "cannot be read: %s", err_text(err));
     return err == OK;
 }
@@ -165,7 +169,7 @@ static void read_log_rows(struct directory_check *check)
     if (!begin(check, check->log, "log"))
         return;
     if (readonly_verify_meta(check->log, message) != OK)
-        problem(check->report, "log", doctor_advice(check), "%s", message);
+        problem(check->report, "log", directory_check_advice(check), "%s", message);
     readonly_number(check->log, "base_index", &check->base);
     readonly_number(check->log, "base_term", &check->base_term);
     if (readonly_row(check->log, "install", install, sizeof install))
@@ -197,7 +201,7 @@ static void check_install(struct directory_check *check)
                "the snapshot at entry %" PRIu64 " is waiting to be installed; %s finishes it",
                check->install, found->running ? "the node" : "the next start");
     else if (!found->running)
-        problem(check->report, "state", doctor_advice(check),
+        problem(check->report, "state", directory_check_advice(check),
                 "the log continues after a snapshot at entry %" PRIu64
                 " that is not in snapshot.incoming",
                 check->install);
@@ -209,7 +213,7 @@ static void check_install(struct directory_check *check)
 static void check_no_gap(struct directory_check *check)
 {
     if (check->log != NULL && check->applied_known && check->base > check->applied)
-        problem(check->report, "log", doctor_advice(check),
+        problem(check->report, "log", directory_check_advice(check),
                 "begins after entry %" PRIu64 ", but the state has only reached %" PRIu64 ": "
                 "entries are missing between them",
                 check->base, check->applied);
@@ -242,7 +246,7 @@ static bool note_witness(void *arg, struct slice key, struct slice text)
 
 /* Prepares the advice for damage that the node cannot repair itself.  This is done before LMDB
  * opens the files, because a damaged page can crash LMDB, and the signal handler can only print a
- * text that is ready (doctor_guard). */
+ * text that is ready (directory_check_guard). */
 static void prepare_advice(struct directory_check *check)
 {
     char peers[PEER_LIST_MAX];

@@ -1,7 +1,8 @@
 /* doctor_log.c - reads the whole Raft log for `holdfast doctor --data-dir`.  It checks that each
  * entry matches its checksum, that no entry is missing, and that terms never decrease. */
+#include "doctor_log.h"
 #include "../readonly_walk.h"
-#include "doctor.h"
+#include "doctor_report.h"
 
 #include <holdfast/err.h>
 #include <holdfast/log_record.h>
@@ -26,7 +27,7 @@ struct log_check {
 static void report_damage(struct log_check *check, raft_index index, const char *what)
 {
     if (++check->damaged <= DAMAGE_SHOWN_MAX)
-        problem(check->directory->report, "log", doctor_advice(check->directory),
+        problem(check->directory->report, "log", directory_check_advice(check->directory),
                 "entry %" PRIu64 " %s", index, what);
 }
 
@@ -75,7 +76,7 @@ static void conclude(struct log_check *check)
         problem(directory->report, "log", "", "has %s",
                 COUNTED(check->damaged - DAMAGE_SHOWN_MAX, "more damaged entry"));
     if (directory->applied_known && directory->applied > last)
-        problem(directory->report, "log", doctor_advice(directory),
+        problem(directory->report, "log", directory_check_advice(directory),
                 "ends at entry %" PRIu64 ", but the state has reached %" PRIu64
                 ": the log has lost its tail",
                 last, directory->applied);
@@ -94,13 +95,14 @@ void doctor_check_log(struct directory_check *directory)
     struct walk walk = { .readonly = directory->log, .arg = &check, .begin = on_view };
     if (directory->log == NULL)
         return;
-    doctor_guard(directory, READONLY_LOG);
+    directory_check_guard(directory, READONLY_LOG);
     enum err err = walk_log(&walk, 0, on_entry);
     if (err != OK)
-        problem(directory->report, "log", doctor_advice(directory),
+        problem(directory->report, "log", directory_check_advice(directory),
                 "cannot be read after entry %" PRIu64 ": %s", check.last, err_text(err));
     else if ((err = readonly_check_pages(directory->log)) != OK)
-        problem(directory->report, "log", doctor_advice(directory), "cannot be written: %s",
+        problem(directory->report, "log", directory_check_advice(directory),
+                "cannot be written: %s",
                 err == ERR_CORRUPT ? "a page is damaged or missing" : err_text(err));
     else
         conclude(&check);

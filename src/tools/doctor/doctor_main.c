@@ -1,7 +1,10 @@
 /* doctor_main.c - parses the flags of `holdfast doctor`, and chooses between checking a data
  * directory, a backup and a cluster. */
 #include "../offline.h"
-#include "doctor.h"
+#include "doctor_bundle.h"
+#include "doctor_cluster.h"
+#include "doctor_directory.h"
+#include "doctor_report.h"
 
 #include <holdfast/backup_file.h>
 #include <holdfast/command_line.h>

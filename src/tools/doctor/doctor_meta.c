@@ -1,7 +1,6 @@
 /* doctor_meta.c - checks the metadata of the log and the state for `holdfast doctor --data-dir`.
  * It reports files that belong to different nodes, faults that the node has recorded earlier, a
  * nearly full LMDB map, and processes that keep a read transaction open. */
-#include "doctor.h"
 
 #include <holdfast/err.h>
 #include <holdfast/mark_row.h>
@@ -14,6 +13,9 @@
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
+
+#include "doctor_meta.h"
+#include "doctor_report.h"
 
 /* ---- Checking that the log and the state belong to the same node */
 
@@ -37,7 +39,7 @@ static void check_pair(struct directory_check *check, const char *key, bool may_
     get_text(check->state, key, state);
     if ((may_be_absent && state[0] == '\0') || (log[0] != '\0' && strcmp(log, state) == 0))
         return;
-    problem(check->report, "identity", doctor_advice(check),
+    problem(check->report, "identity", directory_check_advice(check),
             "log and state belong to different %ss: %.64s and %.64s", key,
             log[0] != '\0' ? log : "none", state[0] != '\0' ? state : "none");
 }
@@ -56,7 +58,8 @@ static void check_identity(struct directory_check *check)
     get_text(check->log, "node_id", id);
     get_text(check->log, "cluster", cluster);
     if (name[0] == '\0' || strlen(id) != 16 || strlen(cluster) != 16)
-        problem(check->report, "identity", doctor_advice(check), "the log has no node identity");
+        problem(check->report, "identity", directory_check_advice(check),
+                "the log has no node identity");
     else if (check->report->n[FINDING_PROBLEM] == problems)
         passed(check->report, "identity", "node %s, id %s, cluster %s", name, id, cluster);
 }
@@ -71,7 +74,7 @@ static void check_mark(struct directory_check *check)
         return;
     get_text(check->log, META_MARK, text);
     if (!meta_parse_mark(text, &mark))
-        problem(check->report, "witness", doctor_advice(check), "its mark is damaged");
+        problem(check->report, "witness", directory_check_advice(check), "its mark is damaged");
     else
         passed(check->report, "witness",
                "it has no data, and votes only for a log that reaches entry %" PRIu64
@@ -97,11 +100,11 @@ static void check_fault_flags(struct directory_check *check)
                 "its own ran at %s",
                 text);
     if (get_text(check->log, "lost_writes", text))
-        problem(check->report, "log", doctor_advice(check),
+        problem(check->report, "log", directory_check_advice(check),
                 "this node has lost data that it acknowledged: %s", text);
     get_text(check->state, "divergence", text);
     if (strncmp(text, "differs", 7) == 0)
-        problem(check->report, "state", doctor_advice(check),
+        problem(check->report, "state", directory_check_advice(check),
                 "a majority of the members agree on different data (%s)", text);
     else if (text[0] != '\0')
         problem(check->report, "state",
@@ -127,10 +130,10 @@ static void check_space(struct directory_check *check, struct readonly *readonly
                         const char *flag)
 {
     struct readonly_stats stats = stats_of(readonly);
-    char todo[128];
-    snprintf(todo, sizeof todo, "delete keys, or start the node with a larger %s", flag);
+    char advice[128];
+    snprintf(advice, sizeof advice, "delete keys, or start the node with a larger %s", flag);
     if (stats.map_bytes > 0 && stats.used_bytes / (stats.map_bytes / 100 + 1) >= 80)
-        warning(check->report, name, todo,
+        warning(check->report, name, advice,
                 "%s of the map's %s are in use: writes that do not fit are refused",
                 SIZE_TEXT(stats.used_bytes), SIZE_TEXT(stats.map_bytes));
 }

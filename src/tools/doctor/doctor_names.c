@@ -1,6 +1,7 @@
 /* doctor_names.c - reports members that have the same name, which happens when machines are cloned
  * from one template.  It also keeps such a name out of the commands that doctor suggests. */
-#include "doctor.h"
+
+#include "doctor_names.h"
 
 #include <holdfast/limits.h>
 
@@ -34,13 +35,13 @@ static bool is_part_of_replacement(const struct observed_member *member)
 static void report_shared_name(struct report *report, const struct observed_member *first,
                                const struct observed_member *second)
 {
-    char todo[2 * ADDRESS_MAX + 300];
-    snprintf(todo, sizeof todo,
+    char advice[2 * ADDRESS_MAX + 300];
+    snprintf(advice, sizeof advice,
              "to rename the member at %.*s while all others are healthy, stop it, move its data "
              "directory aside, and start it with a new --id and `--join=%.*s --replace=%.16s` "
              "instead of --peers",
              ADDRESS_MAX, second->raft_addr, ADDRESS_MAX, first->raft_addr, second->id);
-    warning(report, second->name, todo,
+    warning(report, second->name, advice,
             "the members at %s and %s share this name, so commands need their ids",
             first->raft_addr, second->raft_addr);
 }

@@ -1,7 +1,11 @@
 /* doctor_nodes.c - derives findings from each node's own /status: its alarms, the limits that it
  * has reached, and protections that are switched off.  It also compares the nodes' disks, clocks
  * and versions. */
-#include "doctor.h"
+
+#include "doctor_nodes.h"
+
+#include "doctor_space.h"
+#include "doctor_split.h"
 
 #include <holdfast/overload.h>
 #include <holdfast/text.h>
@@ -38,7 +42,7 @@ static void check_alarms(struct report *report, const struct observed_cluster *c
                          const struct observed_node *node)
 {
     static const struct {
-        const char *alarm, *what, *todo;
+        const char *alarm, *what, *advice;
     } known[] = {
         { "disk_stalled", "its disk does not answer in time", "check the disk" },
         { "disk_slow", "its disk is slow", "see what else uses the disk, or replace it" },
@@ -74,7 +78,7 @@ static void check_alarms(struct report *report, const struct observed_cluster *c
     char alarms[sizeof node->alarms], *save, *alarm;
     memcpy(alarms, node->alarms, sizeof alarms);
     for (alarm = strtok_r(alarms, ",", &save); alarm != NULL; alarm = strtok_r(NULL, ",", &save)) {
-        const char *what = "see holdfast-api(7)", *todo = "";
+        const char *what = "see holdfast-api(7)", *advice = "";
         if (strcmp(alarm, "no_space") == 0 && strstr(node->alarms, "quota") != NULL)
             /* A full quota raises both alarms, and the alarm "quota" has the better advice. */
             continue;
@@ -87,15 +91,15 @@ static void check_alarms(struct report *report, const struct observed_cluster *c
         for (size_t i = 0; i < sizeof known / sizeof known[0]; i++)
             if (strcmp(alarm, known[i].alarm) == 0) {
                 what = known[i].what;
-                todo = known[i].todo;
+                advice = known[i].advice;
             }
         if (strcmp(alarm, "no_space") == 0 && node->space.cause[0] != '\0') {
             what = node->space.cause;
-            todo = node->space.advice;
+            advice = node->space.advice;
         }
         char measurement[400];
         format_measurement(node, alarm, measurement, sizeof measurement);
-        problem(report, node_label(node), todo, "alarm %s: %s%s", alarm, what, measurement);
+        problem(report, node_label(node), advice, "alarm %s: %s%s", alarm, what, measurement);
     }
 }
 
@@ -216,7 +220,7 @@ static void check_optional(struct report *report, const struct observed_node *no
                            const struct observed_optional *optional, const char *name,
                            const char *what)
 {
-    char todo[128], seen[160] = "none since its start";
+    char advice[128], seen[160] = "none since its start";
     if (!optional->is_optional)
         return;
     if (optional->open > 0)
@@ -225,9 +229,9 @@ static void check_optional(struct report *report, const struct observed_node *no
     else if (optional->requests > 0)
         snprintf(seen, sizeof seen, "the last came from %s, %" PRIu64 " s ago", optional->last_from,
                  optional->quiet_ms / 1000);
-    snprintf(todo, sizeof todo, "when no client needs that, restart it without %s in --optional",
-             name);
-    warning(report, node_label(node), todo, "accepts requests without %s: %s", what, seen);
+    snprintf(advice, sizeof advice,
+             "when no client needs that, restart it without %s in --optional", name);
+    warning(report, node_label(node), advice, "accepts requests without %s: %s", what, seen);
 }
 
 void doctor_check_nodes(struct report *report, const struct observed_cluster *cluster)

@@ -1,9 +1,10 @@
 /* doctor_recovery.c - chooses the one node on which doctor advises running `holdfast recover`.
  * Each recovery creates a new cluster, so advice that named two nodes would lead to two
  * clusters. */
-#include "doctor.h"
 
-#include <holdfast/raft.h>
+#include "doctor_recovery.h"
+
+#include "doctor_identity.h"
 
 #include <string.h>
 

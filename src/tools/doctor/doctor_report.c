@@ -1,14 +1,10 @@
 /* doctor_report.c - prints findings as text or JSON lines, and counts them for the summary and the
  * exit status. */
-#include "../offline.h"
-#include "doctor.h"
+#include "doctor_report.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/command_line.h>
-#include <holdfast/json.h>
-#include <holdfast/panic.h>
 #include <holdfast/progress.h>
-#include <holdfast/readonly.h>
 #include <holdfast/text.h>
 
 #include <stdarg.h>
@@ -20,20 +16,20 @@ enum { FINDING_TEXT_MAX = 2048 };
 static const char *const names[SEVERITIES] = { "ok", "note", "warning", "problem" };
 
 static void write_finding(struct json *json, enum severity severity, const char *about,
-                          const char *what, const char *todo)
+                          const char *what, const char *advice)
 {
     json_open(json, NULL, '{');
     json_text(json, "severity", names[severity]);
     json_text(json, "about", about);
     /* The text may quote bytes of a damaged file, so it need not be valid UTF-8. */
     json_bytes(json, "finding", slice_text(what));
-    if (todo[0] != '\0')
-        json_text(json, "todo", todo);
+    if (advice[0] != '\0')
+        json_text(json, "todo", advice);
     json_close(json, '}');
 }
 
 void report_finding(struct report *report, enum severity severity, const char *about,
-                    const char *todo, const char *format, ...)
+                    const char *advice, const char *format, ...)
 {
     char what[FINDING_TEXT_MAX];
     struct json json;
@@ -43,40 +39,17 @@ void report_finding(struct report *report, enum severity severity, const char *a
     va_end(args);
     report->n[severity]++;
     if (report->bundle != NULL)
-        write_finding(report->bundle, severity, about, what, todo);
+        write_finding(report->bundle, severity, about, what, advice);
     progress_line_clear();
     if (!report->json) {
         fprintf(report->out, "%-8s %s: %s%s%s\n", names[severity], about, what,
-                todo[0] != '\0' ? "; " : "", todo);
+                advice[0] != '\0' ? "; " : "", advice);
         return;
     }
     json_init(&json);
-    write_finding(&json, severity, about, what, todo);
+    write_finding(&json, severity, about, what, advice);
     json_print_line(&json, report->out);
     json_fini(&json);
-}
-
-const char *doctor_advice(struct directory_check *check)
-{
-    const char *advice = check->advised ? "" : check->advice;
-    check->advised = true;
-    return advice;
-}
-
-void doctor_guard(const struct directory_check *check, enum readonly_env which)
-{
-    struct report buffered = { .json = check->report->json };
-    const char *name = which == READONLY_LOG ? "log" : "state";
-    char *line = NULL;
-    size_t size;
-    buffered.out = open_memstream(&line, &size);
-    require_memory(buffered.out != NULL);
-    problem(&buffered, name, check->advice,
-            "a page of %.200s/%s cannot be read: the file is damaged or truncated", check->path,
-            name);
-    fclose(buffered.out);
-    offline_guard(line);
-    free(line);
 }
 
 int report_end(struct report *report)

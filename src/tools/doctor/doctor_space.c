@@ -1,6 +1,5 @@
 /* doctor_space.c - reports how a running node uses its disk space, and warns before a full disk or
  * the quota makes it refuse writes. */
-#include "doctor.h"
 
 #include <holdfast/client.h>
 #include <holdfast/member_report.h>
@@ -11,6 +10,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "doctor_space.h"
 
 enum {
     /* A defragmentation is advised only if at least this many bytes of the files are unused. */
@@ -62,20 +63,20 @@ static bool majority_can_store(const struct observed_cluster *cluster)
 static void check_snapshot_space(struct report *report, const struct observed_cluster *cluster,
                                  const struct observed_node *node)
 {
-    char todo[HOLDFAST_URL_MAX + 300];
+    char advice[HOLDFAST_URL_MAX + 300];
     const struct observed_node *leader = cluster->nodes, *end = leader + cluster->n_nodes;
     while (leader < end && !(leader->responds && strcmp(leader->id, node->leader) == 0))
         leader++;
     if (leader == end)
         return;
-    snprintf(todo, sizeof todo,
+    snprintf(advice, sizeof advice,
              "give it more space; or %sdrop the history for good, and pack the leader's state: "
              "`holdfast compact --to=now && holdfast defrag --endpoints=%s --only-endpoints`",
              leader->space.data >= node->space.largest_snapshot ? "delete keys, then " : "",
              leader->url);
     problem(report, node_label(node),
             majority_can_store(cluster)
-                ? todo
+                ? advice
                 : "give it more space, or start the members that are down; until then even "
                   "deletes fail, but nothing is lost",
             "cannot catch up: it has space for a snapshot of %s, which must hold %s of data and "
@@ -85,18 +86,18 @@ static void check_snapshot_space(struct report *report, const struct observed_cl
 
 static void check_set_aside(struct report *report, const struct observed_node *node)
 {
-    char *command = server_tool_command("doctor", node->set_aside_in), *todo;
-    require_memory(asprintf(&todo, "on its machine, `%s` says how to read that", command) >= 0);
+    char *command = server_tool_command("doctor", node->set_aside_in), *advice;
+    require_memory(asprintf(&advice, "on its machine, `%s` says how to read that", command) >= 0);
     if (node->set_aside_states > 0)
-        warning(report, node_label(node), todo,
+        warning(report, node_label(node), advice,
                 "has set aside %s, which may hold the only copy of acknowledged writes",
                 COUNTED(node->set_aside_states, "former state"));
     else
-        noted(report, node_label(node), todo,
+        noted(report, node_label(node), advice,
               "has set aside log entries; they were never acknowledged, unless a member has lost "
               "data");
     free(command);
-    free(todo);
+    free(advice);
 }
 
 void doctor_check_space(struct report *report, const struct observed_cluster *cluster,

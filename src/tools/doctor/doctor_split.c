@@ -4,7 +4,8 @@
  *
  * It also reports fenced nodes.  A node is fenced, and neither votes nor serves, after it has found
  * a newer copy of its cluster while its own has no stable leader. */
-#include "doctor.h"
+
+#include "doctor_split.h"
 
 #include <holdfast/client.h>
 #include <holdfast/limits.h>
@@ -31,7 +32,7 @@ bool doctor_check_split(struct report *report, const struct observed_cluster *cl
 {
     const struct observed_node *ours = find_serving(cluster, cluster->id),
                                *other = find_serving(cluster, foreign->cluster);
-    char todo[2 * HOLDFAST_URL_MAX + 400];
+    char advice[2 * HOLDFAST_URL_MAX + 400];
     if (other == NULL || (successor == NULL && (ours == NULL || other->keys == 0)))
         return false;
     /* This function is called for each node of the other cluster.  Print the finding only once, for
@@ -40,13 +41,13 @@ bool doctor_check_split(struct report *report, const struct observed_cluster *cl
         return true;
     if (successor != NULL)
         ours = successor;
-    snprintf(todo, sizeof todo,
+    snprintf(advice, sizeof advice,
              "send all clients to one of them%s; compare `holdfast export --endpoints=%s` with "
              "`holdfast export --endpoints=%s`, and copy what it lacks; only then let the nodes of "
              "the other join it",
              successor != NULL ? ", normally the old one, whose majority is not lost" : "",
              other->url, ours->url);
-    problem(report, "cluster", todo,
+    problem(report, "cluster", advice,
             "two clusters are serving, and each may have writes that the other lacks: %s is in %s, "
             "and %s %s %s",
             other->name, other->cluster, ours->name,
@@ -57,13 +58,13 @@ bool doctor_check_split(struct report *report, const struct observed_cluster *cl
 static void report_newer(struct report *report, const struct observed_node *node,
                          const char *endpoint)
 {
-    char todo[2 * ADDRESS_MAX + HOLDFAST_URL_MAX + 400];
-    snprintf(todo, sizeof todo,
+    char advice[2 * ADDRESS_MAX + HOLDFAST_URL_MAX + 400];
+    snprintf(advice, sizeof advice,
              "send all clients to one of them; to keep the old one, stop the node at %s, and run "
              "`holdfast member remove %s --endpoints=%s`; to keep the newer "
              "one, stop all members of the old one, and join them to it",
              node->newer_cluster_at, node->newer_cluster_at, endpoint);
-    problem(report, node->name, todo,
+    problem(report, node->name, advice,
             "alarm split: a cluster that was recovered or restored from its own runs at %s, and "
             "may accept other writes",
             node->newer_cluster_at);
@@ -84,7 +85,7 @@ static void report_other(struct report *report, const struct observed_node *node
  * voting and serving because they found a newer copy of it.  Returns false if no node is fenced. */
 static bool report_fence(struct report *report, const struct observed_cluster *all, const char *id)
 {
-    char names[HOLDFAST_NODES_MAX * (NODE_NAME_MAX + 2)] = "", todo[2 * ADDRESS_MAX + 600];
+    char names[HOLDFAST_NODES_MAX * (NODE_NAME_MAX + 2)] = "", advice[2 * ADDRESS_MAX + 600];
     const char *newer_at = NULL;
     for (uint32_t i = 0; i < all->n_nodes; i++) {
         const struct observed_node *node = &all->nodes[i];
@@ -95,14 +96,14 @@ static bool report_fence(struct report *report, const struct observed_cluster *a
     }
     if (newer_at == NULL)
         return false;
-    snprintf(todo, sizeof todo,
+    snprintf(advice, sizeof advice,
              "to keep the newer cluster, stop each fenced node, move its data directory aside, and "
              "start it with --join=%s instead of --peers; to go back to the old cluster, which "
              "lacks the newer one's writes, stop all nodes of the newer one, then stop each fenced "
              "node, run holdfast resume with its flags, and start it again; each fenced node's log "
              "has both commands",
              newer_at);
-    problem(report, "cluster", todo,
+    problem(report, "cluster", advice,
             "alarm split: the old cluster has no leader, and its members that have found a "
             "recovered or restored one at %s are fenced, so they neither vote nor serve: %s",
             newer_at, names);

@@ -1,7 +1,8 @@
 /* doctor_state.c - verifies the whole state for `holdfast doctor --data-dir`.  It runs the same
  * verifier as the node (verify.h), and reports the damaged rows as findings. */
+#include "doctor_state.h"
 #include "../readonly_walk.h"
-#include "doctor.h"
+#include "doctor_report.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/data_directory.h>
@@ -101,7 +102,7 @@ void doctor_check_state(struct directory_check *directory)
         check.advice = data_directory_check_due(directory->path) == CHECK_REQUESTED
                            ? RESTART_ADVICE
                            : "create the file CHECK in this directory and " RESTART_ADVICE;
-    doctor_guard(directory, READONLY_STATE);
+    directory_check_guard(directory, READONLY_STATE);
     if (readonly_begin(directory->state) == OK)
         readonly_number(directory->state, "keys", &check.expected_keys);
     readonly_end(directory->state);
@@ -113,7 +114,7 @@ void doctor_check_state(struct directory_check *directory)
         report_damaged_changes(&check, directory->state);
     if (err != OK)
         problem(check.report, "state",
-                directory->has_peers ? check.advice : doctor_advice(directory), "%s",
+                directory->has_peers ? check.advice : directory_check_advice(directory), "%s",
                 verifier->fault);
     else
         passed(check.report, "state",

@@ -7,7 +7,11 @@
  *
  * The nodes of both sides list the survivors in /status (src/node/membership/survivors.h), so
  * doctor gives the same finding through any endpoint. */
-#include "doctor.h"
+
+#include "doctor_survivors.h"
+
+#include "doctor_identity.h"
+#include "doctor_recovery.h"
 
 #include <holdfast/limits.h>
 #include <holdfast/node.h>
@@ -18,7 +22,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { TODO_MAX = 4096 };
+enum { ADVICE_MAX = 4096 };
 
 /* Summarizes the survivors, the remaining members of an earlier cluster, and their rival, the new
  * cluster that runs at the addresses of the earlier cluster's other members. */
@@ -58,56 +62,57 @@ static struct situation assess(const struct observed_cluster *cluster)
     return found;
 }
 
-/* ---- Each of these functions appends a piece of advice to `todo`, which has TODO_MAX bytes. */
+/* ---- Each of these functions appends a piece of advice to `advice`, which has ADVICE_MAX bytes.
+ */
 
-static void add_text(char *todo, const char *text)
+static void add_text(char *advice, const char *text)
 {
-    text_append(todo, TODO_MAX, "", text);
+    text_append(advice, ADVICE_MAX, "", text);
 }
 
 /* Appends `command` in backticks, and frees it. */
-static void add_command(char *todo, char *command)
+static void add_command(char *advice, char *command)
 {
-    add_text(todo, "`");
-    add_text(todo, command);
-    add_text(todo, "`");
+    add_text(advice, "`");
+    add_text(advice, command);
+    add_text(advice, "`");
     free(command);
 }
 
-static void add_export(char *todo, const struct situation *situation)
+static void add_export(char *advice, const struct situation *situation)
 {
-    add_text(todo, "save what was written to the new cluster");
+    add_text(advice, "save what was written to the new cluster");
     if (situation->rival == NULL) {
-        add_text(todo, " with holdfast export");
+        add_text(advice, " with holdfast export");
         return;
     }
-    add_text(todo, " with `(umask 077; set -C; holdfast export --only-endpoints --endpoints=");
-    add_text(todo, situation->rival->url);
-    add_text(todo, " >new-cluster.keys)`");
+    add_text(advice, " with `(umask 077; set -C; holdfast export --only-endpoints --endpoints=");
+    add_text(advice, situation->rival->url);
+    add_text(advice, " >new-cluster.keys)`");
 }
 
-static void add_recover(char *todo, const struct survivor *survivor)
+static void add_recover(char *advice, const struct survivor *survivor)
 {
     if (survivor->data_dir[0] == '\0')
-        add_text(todo, "holdfast recover with its flags");
+        add_text(advice, "holdfast recover with its flags");
     else
-        add_command(todo, server_tool_command("recover", survivor->data_dir));
+        add_command(advice, server_tool_command("recover", survivor->data_dir));
 }
 
-static void add_join(char *todo, const char *raft_addr)
+static void add_join(char *advice, const char *raft_addr)
 {
-    add_text(todo, "`--join=");
-    add_text(todo, raft_addr);
-    add_text(todo, "` instead of --peers");
+    add_text(advice, "`--join=");
+    add_text(advice, raft_addr);
+    add_text(advice, "` instead of --peers");
 }
 
-static void add_move_aside(char *todo, const struct survivor *survivor)
+static void add_move_aside(char *advice, const struct survivor *survivor)
 {
-    add_text(todo, "stop it, move its data directory away");
+    add_text(advice, "stop it, move its data directory away");
     if (survivor->data_dir[0] == '\0')
         return;
-    add_text(todo, " with ");
-    add_command(todo, server_remote_aside_command(survivor->data_dir));
+    add_text(advice, " with ");
+    add_command(advice, server_remote_aside_command(survivor->data_dir));
 }
 
 /* Reports that a new, empty cluster has a leader, while the earlier cluster has the data but no
@@ -115,20 +120,21 @@ static void add_move_aside(char *todo, const struct survivor *survivor)
 static void report_displaced_data(struct report *report, const struct situation *situation)
 {
     const struct survivor *best = situation->best;
-    char todo[TODO_MAX] = "stop the clients, keep the survivors' directories, and ";
-    add_export(todo, situation);
-    add_text(todo, "; if the new cluster's nodes still have their earlier directories, restart "
-                   "them with those, which loses nothing; otherwise start any other survivors and "
-                   "ask doctor again, then stop all nodes of both clusters, and on ");
-    add_text(todo, best->name);
-    add_text(todo, " alone run ");
-    add_recover(todo, best);
-    add_text(todo, ", which gives up the writes that it never received; start it, and then each "
-                   "other node with its data directory moved aside and ");
-    add_join(todo, best->raft_addr);
-    add_text(todo,
+    char advice[ADVICE_MAX] = "stop the clients, keep the survivors' directories, and ";
+    add_export(advice, situation);
+    add_text(advice,
+             "; if the new cluster's nodes still have their earlier directories, restart "
+             "them with those, which loses nothing; otherwise start any other survivors and "
+             "ask doctor again, then stop all nodes of both clusters, and on ");
+    add_text(advice, best->name);
+    add_text(advice, " alone run ");
+    add_recover(advice, best);
+    add_text(advice, ", which gives up the writes that it never received; start it, and then each "
+                     "other node with its data directory moved aside and ");
+    add_join(advice, best->raft_addr);
+    add_text(advice,
              "; if the new cluster is intended, join the survivors to it in that way instead");
-    problem(report, "cluster", todo,
+    problem(report, "cluster", advice,
             "alarm split: the earlier cluster's data is on %s, without a leader, and %s at %s has "
             "the most of it, up to entry %" PRIu64 " of term %" PRIu64 "; a new cluster has formed "
             "without that data at its voters' addresses, such as %s, and may accept writes",
@@ -139,13 +145,14 @@ static void report_displaced_data(struct report *report, const struct situation 
 static void report_displaced_witness(struct report *report, const struct situation *situation)
 {
     const struct survivor *witness = situation->best;
-    char todo[TODO_MAX] = "if the new cluster lacks keys, stop the clients, and start the earlier "
-                          "cluster's nodes with their data, or restore a backup; to give the "
-                          "witness to the new cluster instead, ";
-    add_move_aside(todo, witness);
-    add_text(todo, ", and start it with ");
-    add_join(todo, witness->rival_addr);
-    problem(report, witness->name, todo,
+    char advice[ADVICE_MAX] =
+        "if the new cluster lacks keys, stop the clients, and start the earlier "
+        "cluster's nodes with their data, or restore a backup; to give the "
+        "witness to the new cluster instead, ";
+    add_move_aside(advice, witness);
+    add_text(advice, ", and start it with ");
+    add_join(advice, witness->rival_addr);
+    problem(report, witness->name, advice,
             "alarm split: this witness of an earlier cluster has no data, and a new cluster "
             "accepts writes at its voters' addresses, such as %s",
             witness->rival_addr);
@@ -154,14 +161,14 @@ static void report_displaced_witness(struct report *report, const struct situati
 static void report_both_serving(struct report *report, const struct situation *situation)
 {
     const struct survivor *member = situation->leading;
-    char todo[TODO_MAX] = "send all clients to the earlier cluster, and ";
-    add_export(todo, situation);
-    add_text(todo, "; then stop all nodes of the new cluster, and start each with its data "
-                   "directory moved aside, --replace with its name, and ");
-    add_join(todo, member->raft_addr);
-    add_text(todo, "; if that address was given away on purpose, remove its member from the "
-                   "earlier cluster instead");
-    problem(report, "cluster", todo,
+    char advice[ADVICE_MAX] = "send all clients to the earlier cluster, and ";
+    add_export(advice, situation);
+    add_text(advice, "; then stop all nodes of the new cluster, and start each with its data "
+                     "directory moved aside, --replace with its name, and ");
+    add_join(advice, member->raft_addr);
+    add_text(advice, "; if that address was given away on purpose, remove its member from the "
+                     "earlier cluster instead");
+    problem(report, "cluster", advice,
             "alarm split: two clusters accept writes: the earlier one of %s at %s has the data, "
             "and a new one has formed without it at its voters' addresses, such as %s",
             member->name, member->raft_addr, member->rival_addr);
@@ -171,15 +178,16 @@ static void report_both_serving(struct report *report, const struct situation *s
  * backup. */
 static void report_leftover(struct report *report, const struct survivor *survivor)
 {
-    char todo[TODO_MAX] = "to finish the restore, ";
-    add_move_aside(todo, survivor);
-    add_text(todo, survivor->witness
-                       ? ", and start it again with the same --peers as the others"
-                       : ", and restore the same backup there too: holdfast restore FILE, then its "
-                         "flags");
-    add_text(todo, "; to keep the earlier cluster, start the restored nodes with their old data "
-                   "directories instead");
-    problem(report, survivor->name, todo,
+    char advice[ADVICE_MAX] = "to finish the restore, ";
+    add_move_aside(advice, survivor);
+    add_text(advice,
+             survivor->witness
+                 ? ", and start it again with the same --peers as the others"
+                 : ", and restore the same backup there too: holdfast restore FILE, then its "
+                   "flags");
+    add_text(advice, "; to keep the earlier cluster, start the restored nodes with their old data "
+                     "directories instead");
+    problem(report, survivor->name, advice,
             "this %s at %s still has its data directory from before the restore, and refuses the "
             "restored nodes, such as %s",
             survivor->witness ? "witness" : "node", survivor->raft_addr, survivor->rival_addr);

@@ -3,7 +3,10 @@
  * While a node is down, the witness acknowledges writes in its place, so those writes have fewer
  * copies.  Afterwards the witness refuses to vote for a node that lacks them.  This file reports
  * both situations, and a witness that adds no safety. */
-#include "doctor.h"
+
+#include "doctor_witness.h"
+
+#include "doctor_recovery.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -78,9 +81,9 @@ bool doctor_check_refusals(struct report *report, const struct observed_cluster 
         if (!node->responds || strcmp(node->cluster, cluster->id) != 0 ||
             node->waits_for[0] == '\0')
             continue;
-        char todo[sizeof node->waits_for + sizeof node->name + sizeof node->url + 300];
-        advise_on_refusal(cluster, node, todo, sizeof todo);
-        problem(report, node->name, todo,
+        char advice[sizeof node->waits_for + sizeof node->name + sizeof node->url + 300];
+        advise_on_refusal(cluster, node, advice, sizeof advice);
+        problem(report, node->name, advice,
                 "waits for %s, which has writes that it lacks: the witness refuses it, so there is "
                 "no leader",
                 node->waits_for);

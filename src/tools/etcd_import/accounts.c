@@ -1,8 +1,10 @@
 /* accounts.c - reads, checks and copies users, roles and permissions.  etcd and Holdfast both serve
  * etcd's API, so the same code copies in either direction.  That API reveals neither passwords nor
  * their hashes, so passwords cannot be copied. */
-#include "etcd_client.h"
+#include "accounts.h"
+
 #include "import.h"
+#include "import_survey.h"
 
 #include <holdfast/auth.h>
 #include <holdfast/base64.h>

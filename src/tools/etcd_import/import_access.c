@@ -5,8 +5,10 @@
  * too before it gets the first key, because it serves backups even during an import.  Users and
  * roles are copied only at the cut-over, the last step of the import.  etcd has no watch for them,
  * so an earlier copy would keep rights that etcd has revoked since. */
-#include "etcd_client.h"
+#include "import_access.h"
+
 #include "import.h"
+#include "import_survey.h"
 
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>

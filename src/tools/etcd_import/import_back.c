@@ -4,8 +4,11 @@
  * etcd does not let a client choose revisions, so the keys get new ones.  etcd's revision must
  * therefore be at least the cluster's before the copy.  Then a client that remembers a revision
  * sees every key as modified, and does not ignore any key as old. */
+#include "import_back.h"
+
 #include "etcd_client.h"
 #include "import.h"
+#include "import_survey.h"
 
 #include <holdfast/command_line.h>
 #include <holdfast/text.h>

@@ -13,8 +13,10 @@
  *     pages         first     second   last
  *     watch             101 ........... 107  108   109
  *     steps         LOAD ...................  APPEND ... */
+#include "import_copy.h"
 #include "etcd_client.h"
 #include "import.h"
+#include "import_survey.h"
 
 #include <holdfast/clock.h>
 #include <holdfast/command_import.h>

@@ -4,9 +4,13 @@
  * Data that would make the import fail goes to standard error.  Things that the import would only
  * leave behind, such as passwords, go to standard output.  Where etcd does not reveal whether it
  * has something, the list says so. */
+#include "import_dry_run.h"
+
+#include "accounts.h"
 #include "etcd_channel.h"
-#include "etcd_client.h"
 #include "import.h"
+#include "import_access.h"
+#include "import_survey.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/client.h>

@@ -12,8 +12,14 @@
  *
  * In this folder, a function that returns an int prints its own errors, and returns the program's
  * exit status. */
+#include "accounts.h"
 #include "etcd_client.h"
 #include "import.h"
+#include "import_access.h"
+#include "import_back.h"
+#include "import_copy.h"
+#include "import_dry_run.h"
+#include "import_target.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/client.h>

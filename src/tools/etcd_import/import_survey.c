@@ -1,15 +1,13 @@
 /* import_survey.c - reads all keys of etcd without copying them, to compute their digest and to
  * report those that exceed Holdfast's limits.  It also prints the progress and error messages that
  * all modes of etcd-import share. */
-#include "etcd_client.h"
+#include "import_survey.h"
 #include "import.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/checksum.h>
 #include <holdfast/clock.h>
 #include <holdfast/command_import.h>
 #include <holdfast/command_line.h>
-#include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/text.h>
 

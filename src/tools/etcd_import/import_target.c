@@ -1,13 +1,12 @@
 /* import_target.c - sends the steps of an import (struct import_step) to the cluster's POST
  * /import.  The client library finds the leader, and retries a step with the same idempotency key,
  * so an import survives the failure of a node. */
+#include "import_target.h"
+
 #include "import.h"
 
 #include <holdfast/base64.h>
-#include <holdfast/blob.h>
-#include <holdfast/client.h>
 #include <holdfast/clock.h>
-#include <holdfast/command_import.h>
 #include <holdfast/command_line.h>
 #include <holdfast/json_tree.h>
 #include <holdfast/limits.h>
@@ -39,10 +38,11 @@ static int read_response(struct target *target, struct holdfast_bytes text)
     const char *digest = tree_text(response, "digest");
     bool valid = digest != NULL && text_read_id(slice_text(digest), &target->digest);
     target->revision = tree_number(response, "revision", 0);
-    target->contents = tree_number(response, "contents", 0);
+    target->n_keys_and_leases = tree_number(response, "contents", 0);
     target->is_exact = tree_is_true(response, "exact");
     cJSON_Delete(response);
-    valid &= target->revision <= IMPORT_REVISION_MAX && target->contents <= IMPORT_REVISION_MAX;
+    valid &=
+        target->revision <= IMPORT_REVISION_MAX && target->n_keys_and_leases <= IMPORT_REVISION_MAX;
     return valid ? COMMAND_OK
                  : command_fail(COMMAND_NO_CLUSTER, "the cluster sent an invalid response");
 }
@@ -95,9 +95,9 @@ int target_clear(struct target *target)
 {
     const struct slice none = { 0 };
     int status = COMMAND_OK;
-    if (target->contents > 0)
+    if (target->n_keys_and_leases > 0)
         status = target_step(target, IMPORT_RESET_LEASES, 0, none);
-    while (status == COMMAND_OK && target->contents > 0)
+    while (status == COMMAND_OK && target->n_keys_and_leases > 0)
         status = target_step(target, IMPORT_CLEAR, 0, none);
     return status;
 }

@@ -1,13 +1,13 @@
 /* inspect_auth.c - formats the commands about roles, tokens, users and leases for `holdfast
  * inspect`.  Each has one function for text and one for JSON.  The hashes of secrets are never
  * printed. */
+#include "inspect_auth.h"
+
 #include "inspect.h"
 
 #include <holdfast/auth.h>
-#include <holdfast/command.h>
 #include <holdfast/command_auth.h>
 #include <holdfast/command_lease.h>
-#include <holdfast/json.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>

@@ -2,16 +2,16 @@
  *
  * Only the state machine knows how these are stored, so they are read through it, one batch per
  * read transaction.  If the node is running, later batches may show a later state. */
+#include "inspect_keys.h"
 #include "../readonly_walk.h"
-#include "inspect.h"
+#include "inspect_auth.h"
+#include "inspect_output.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/command.h>
-#include <holdfast/err.h>
 #include <holdfast/json.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
-#include <holdfast/readonly.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/text.h>
 
@@ -19,9 +19,6 @@
 #include <stdio.h>
 
 enum { PREVIEW_MAX = 64 };
-
-const char *const inspect_table_names[] = { "kv",   "history",     "leases", "members",
-                                            "auth", "idempotency", "meta",   NULL };
 
 struct keys_walk {
     struct inspect *inspect;

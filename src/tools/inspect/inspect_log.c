@@ -1,19 +1,21 @@
 /* inspect_log.c - `holdfast inspect log` prints one line of text or JSON for each Raft log entry.
  * It also reports damaged and missing entries, and continues after them. */
+#include "inspect_log.h"
+
 #include "../readonly_walk.h"
-#include "inspect.h"
+#include "inspect_auth.h"
+#include "inspect_output.h"
+#include "inspect_state.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/command.h>
 #include <holdfast/command_line.h>
-#include <holdfast/command_program.h>
 #include <holdfast/configuration.h>
 #include <holdfast/err.h>
 #include <holdfast/json.h>
 #include <holdfast/limits.h>
 #include <holdfast/log_record.h>
 #include <holdfast/raft.h>
-#include <holdfast/readonly.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>

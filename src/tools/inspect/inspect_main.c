@@ -3,6 +3,10 @@
  * meta. */
 #include "../offline.h"
 #include "inspect.h"
+#include "inspect_log.h"
+#include "inspect_meta.h"
+#include "inspect_output.h"
+#include "inspect_state.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/command_line.h>

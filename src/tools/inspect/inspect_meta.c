@@ -1,7 +1,5 @@
 /* inspect_meta.c - `holdfast inspect meta` prints, for both the log and the state, the rows of the
  * `meta` table, the number of entries and the size of the file. */
-#include "inspect.h"
-
 #include <holdfast/blob.h>
 #include <holdfast/command_line.h>
 #include <holdfast/err.h>
@@ -16,6 +14,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+
+#include "inspect_meta.h"
+#include "inspect_output.h"
 
 struct meta_print {
     struct inspect *inspect;

@@ -1,17 +1,19 @@
 /* inspect_output.c - opens and closes the log or the state for the subcommands of `holdfast
  * inspect`, and buffers their output in memory.  Printing can block, so it must wait until no LMDB
  * read transaction is open. */
+#include "inspect_output.h"
+
 #include "../offline.h"
-#include "inspect.h"
 
 #include <holdfast/command_line.h>
-#include <holdfast/err.h>
 #include <holdfast/panic.h>
-#include <holdfast/readonly.h>
 #include <holdfast/storage.h>
 
 #include <stdio.h>
 #include <stdlib.h>
+
+const char *const inspect_table_names[] = { "kv",   "history",     "leases", "members",
+                                            "auth", "idempotency", "meta",   NULL };
 
 struct readonly *inspect_open(struct inspect *inspect, enum readonly_env which, int *status)
 {

@@ -1,19 +1,19 @@
 /* inspect_state.c - `holdfast inspect state` prints one line for each item in a table of the
  * state's file.  This file decodes the tables members, auth, idempotency and meta row by row.
  * Keys, history and leases need the state machine, and are printed by inspect_keys.c. */
+#include "inspect_state.h"
 #include "../readonly_walk.h"
-#include "inspect.h"
+#include "inspect_auth.h"
+#include "inspect_keys.h"
+#include "inspect_output.h"
 
 #include <holdfast/blob.h>
-#include <holdfast/command.h>
 #include <holdfast/command_idempotency.h>
 #include <holdfast/command_line.h>
 #include <holdfast/command_result.h>
 #include <holdfast/err.h>
-#include <holdfast/json.h>
 #include <holdfast/limits.h>
 #include <holdfast/meta_table.h>
-#include <holdfast/readonly.h>
 #include <holdfast/state_store.h>
 #include <holdfast/text.h>
 

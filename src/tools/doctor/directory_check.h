@@ -1,0 +1,44 @@
+/* directory_check.h - the state that the checks of `holdfast doctor --data-dir` share.
+ * doctor_directory.c fills it in, and passes it to the checks of the metadata, the log and the
+ * state. */
+#ifndef TOOLS_DOCTOR_DIRECTORY_CHECK_H
+#define TOOLS_DOCTOR_DIRECTORY_CHECK_H
+
+#include "doctor_report.h"
+
+#include <holdfast/directory_scan.h>
+#include <holdfast/options.h>
+#include <holdfast/readonly.h>
+
+#include <stdbool.h>
+
+struct directory_check {
+    struct report *report;
+    char path[OPTION_PATH_MAX];
+    struct directory_scan directory;
+    /* Each of these is NULL if its file is missing or cannot be opened. */
+    struct readonly *log, *state;
+    /* The index and the term of the last entry that the node has dropped from the start of its log.
+     * They are read before `applied`. */
+    uint64_t base, base_term;
+    uint64_t applied;   /* The index of the last log entry that the state's file includes. */
+    bool applied_known; /* False if the state cannot be read. */
+    /* The index of the last snapshot that the node began to install, or 0 if there was none. */
+    uint64_t install;
+    bool has_peers;  /* True if the node can repair its state from another member. */
+    bool is_witness; /* True if the node is a voter that stores no data. */
+    /* Says what to do about damage that the node cannot repair itself.  Read it with
+     * directory_check_advice. */
+    char *advice;
+    bool advised; /* True once a finding has printed `advice`. */
+};
+
+/* Returns check->advice at the first call, and "" afterwards.  So the long advice is printed only
+ * with the first finding that needs it. */
+const char *directory_check_advice(struct directory_check *check);
+
+/* Call this before reading the log or the state.  If a damaged page then crashes LMDB, the process
+ * prints a finding that says so, and exits with status 1. */
+void directory_check_guard(const struct directory_check *check, enum readonly_env which);
+
+#endif

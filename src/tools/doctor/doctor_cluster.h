@@ -1,0 +1,23 @@
+/* doctor_cluster.h - runs `holdfast doctor` against a live cluster, through its HTTP API. */
+#ifndef TOOLS_DOCTOR_DOCTOR_CLUSTER_H
+#define TOOLS_DOCTOR_DOCTOR_CLUSTER_H
+
+#include "doctor_report.h"
+#include "observed_cluster.h"
+
+#include <holdfast/client.h>
+#include <holdfast/connect.h>
+
+/* Queries all nodes, prints the findings and their summary, and returns the exit status.
+ * `timeout_ms` applies to each request. */
+int doctor_online(struct report *report, struct connect *connect, uint32_t timeout_ms);
+
+/* Parses a response of /status into *out, and returns false if it is not from a Holdfast node.
+ * `before_ms` and `after_ms` are our wall clock before and after the request, from which the offset
+ * of the node's clock is estimated. */
+bool doctor_read_status(struct holdfast_bytes json, uint64_t before_ms, uint64_t after_ms,
+                        struct observed_node *out);
+/* Parses a response of /cluster/info into *out.  It replaces the members, and keeps the nodes. */
+void doctor_read_info(struct holdfast_bytes json, struct observed_cluster *out);
+
+#endif

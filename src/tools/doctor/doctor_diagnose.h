@@ -1,0 +1,20 @@
+/* doctor_diagnose.h - derives findings from what `holdfast doctor` has observed of a cluster.
+ * These functions make no requests. */
+#ifndef TOOLS_DOCTOR_DOCTOR_DIAGNOSE_H
+#define TOOLS_DOCTOR_DOCTOR_DIAGNOSE_H
+
+#include "doctor_report.h"
+#include "observed_cluster.h"
+
+/* Runs all checks on `cluster`, and prints the findings without a summary. */
+void doctor_diagnose(struct report *report, const struct observed_cluster *cluster);
+
+/* If nodes of two clusters respond, doctor has to choose which cluster to diagnose.  Returns true
+ * if `one` is the better choice.  Both arguments must have the same list of nodes. */
+bool doctor_prefers(const struct observed_cluster *one, const struct observed_cluster *other);
+
+/* Returns true if the leader and the other nodes reach exactly those members that doctor reaches,
+ * and no member is behind.  If not, a member may just have started or stopped. */
+bool doctor_views_agree(const struct observed_cluster *cluster);
+
+#endif

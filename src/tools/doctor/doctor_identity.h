@@ -1,0 +1,19 @@
+/* doctor_identity.h - matches the nodes that respond to `holdfast doctor` with the members of the
+ * cluster being diagnosed. */
+#ifndef TOOLS_DOCTOR_DOCTOR_IDENTITY_H
+#define TOOLS_DOCTOR_DOCTOR_IDENTITY_H
+
+#include "observed_cluster.h"
+
+/* Returns true if the node responds, and belongs to the cluster being diagnosed. */
+bool doctor_in_cluster(const struct observed_cluster *cluster, const struct observed_node *node);
+
+/* Returns the responding node that is this cluster's member `id`, or NULL if there is none. */
+const struct observed_node *doctor_node_of(const struct observed_cluster *cluster, const char *id);
+
+/* Returns true if a node rejects the member `id` because the member has come back with another data
+ * directory than the log records.  The rejected process keeps running if it can connect to no
+ * member, so it may still respond to doctor. */
+bool doctor_has_other_directory(const struct observed_cluster *cluster, const char *id);
+
+#endif

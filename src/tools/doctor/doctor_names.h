@@ -1,0 +1,17 @@
+/* doctor_names.h - handles members that have the same name.  The cluster allows that, but a command
+ * cannot then select a member by its name. */
+#ifndef TOOLS_DOCTOR_DOCTOR_NAMES_H
+#define TOOLS_DOCTOR_DOCTOR_NAMES_H
+
+#include "doctor_report.h"
+#include "observed_cluster.h"
+
+/* Returns the word that selects `member` in a suggested command, such as `member remove`.  That is
+ * its name or Raft address, or its id if another member matches that word too. */
+const char *doctor_member_argument(const struct observed_cluster *cluster,
+                                   const struct observed_member *member);
+
+/* Warns about members that share a name, and says how to rename them. */
+void doctor_check_names(struct report *report, const struct observed_cluster *cluster);
+
+#endif

@@ -1,0 +1,193 @@
+/* observed_cluster.h - the facts that `holdfast doctor` has collected about a live cluster.
+ *
+ * doctor_cluster.c fills these structs from the nodes' JSON responses, and doctor_diagnose.c and
+ * its helpers derive the findings from them.  holdfast-api(7) describes the JSON members.  A
+ * missing text is stored as "", and a missing number as UINT64_MAX unless a comment says otherwise.
+ * Ids are kept as the 16 hexadecimal digits that the API sends.
+ *
+ * A "node" is a process at an HTTP address that doctor has tried.  It may be down, or belong to
+ * another cluster.  A "member" is an entry in the configuration of the cluster being diagnosed. */
+#ifndef TOOLS_DOCTOR_OBSERVED_CLUSTER_H
+#define TOOLS_DOCTOR_OBSERVED_CLUSTER_H
+
+#include <holdfast/client.h>
+#include <holdfast/limits.h>
+#include <holdfast/member_report.h>
+#include <holdfast/node.h>
+#include <holdfast/node_identity.h>
+#include <holdfast/overload.h>
+#include <holdfast/raft.h>
+
+#include <string.h>
+
+/* One node's report that it cannot connect to the member `id`.  `step` names the stage that has
+ * failed, such as "resolve", "connect" or "tls". */
+struct observed_link {
+    char id[20], step[16], why[256], raft_addr[ADDRESS_MAX + 1];
+    /* True if the link works nevertheless, because the member has connected to the node. */
+    bool calls_back;
+};
+
+/* One node's report that large packets do not reach the member `id`, as with a wrong MTU. */
+struct narrow_link {
+    char id[20];
+    /* True if large messages do not arrive even when they are sent in small packets. */
+    bool blocked;
+};
+
+struct observed_space {
+    bool known; /* False if the node has not reported its space. */
+    /* All of these are in bytes.  `quota` is UINT64_MAX if the node has no quota. */
+    uint64_t data, history, reusable, free, quota;
+    /* If the node needs a snapshot and has no space for it, this is the size of the largest
+     * snapshot that would fit.  Otherwise it is UINT64_MAX. */
+    uint64_t largest_snapshot;
+    /* If space is short for another reason than a full disk, such as a lack of inodes, these give
+     * that reason and the remedy.  Otherwise they are empty. */
+    char cause[128], advice[128];
+    char low[8]; /* Names what will soon refuse writes: "quota" or "disk".  Otherwise it is "". */
+};
+
+/* While an operator introduces TLS or authentication, the server's flag --optional lets clients
+ * still connect without it.  This describes one such protection, and the clients that lack it. */
+struct observed_optional {
+    bool is_optional;
+    /* `requests` counts the unprotected requests since the node started, and `open` those that have
+     * not ended.  `quiet_ms` is the time since one was open. */
+    uint64_t requests, open, quiet_ms;
+    char last_from[64]; /* The client address of the latest unprotected request. */
+};
+
+/* Holds the /status response of the node at `url`. */
+struct observed_node {
+    char url[HOLDFAST_URL_MAX];
+    bool responds;
+    char why[HOLDFAST_MESSAGE_MAX]; /* The error message, if the node does not respond. */
+    char id[20], name[NODE_NAME_MAX + 1], cluster[20], state[16], leader[20], digest[20],
+        version[32], alarms[128];
+
+    /* The Raft address at which the node has found a cluster that was recovered or restored from
+     * its own, or "". */
+    char newer_cluster_at[ADDRESS_MAX + 1];
+    /* The Raft address of a node of another cluster that counts this node as its member, or "". */
+    char other_cluster_at[ADDRESS_MAX + 1];
+    /* True if the node has stopped voting and serving because of the cluster at
+     * `newer_cluster_at`. */
+    bool is_fenced;
+    /* A survivor is a member of an earlier cluster, at whose voters' addresses a new cluster now
+     * runs.  These say whether the node lists any survivors, and whether it is one itself. */
+    bool knows_survivors, is_survivor;
+
+    struct raft_position last; /* The term and index of the node's last log entry, or zeros. */
+    struct lineage lineage;
+    uint64_t term, applied, keys;
+    /* The average duration of a write to the node's log, or 0 or UINT64_MAX if that is unknown. */
+    uint64_t log_write_us;
+    /* The node's own measurements: its round-trip time to a majority of the members, and how far
+     * its clock is ahead of a majority's. */
+    double round_trip_us, clock_ahead_ms;
+    uint32_t n_unreachable;
+    struct observed_link unreachable[MEMBERS_MAX];
+    uint32_t n_narrow;
+    struct narrow_link narrow[MEMBERS_MAX];
+    /* For each limit that has refused a client in the last ten minutes, the number of its refusals
+     * since the node started.  For other limits it is 0. */
+    uint64_t turned_away[OVERLOADS];
+    /* The size of the node's files, and the part of that size that consists of free pages. */
+    uint64_t file_bytes, unused_bytes;
+    uint64_t time_ms; /* The node's wall clock when it responded. */
+    /* The time of the cluster's last verified backup, or 0 or UINT64_MAX if none is known. */
+    uint64_t last_backup_ms;
+    struct observed_space space;
+    bool lacks_peer_tls, peer_tls_is_optional;
+    struct observed_optional client_tls, auth;
+    /* A node keeps a copy of data that a snapshot has replaced, if the snapshot may lack some of
+     * its writes.  If it has such copies, this is its data directory, and otherwise "". */
+    char set_aside_in[512];
+    uint64_t set_aside_states;
+
+    bool witness; /* True if the node is a voter that stores no data. */
+    /* For how long a witness has acknowledged writes in place of a missing node, so that they have
+     * fewer copies.  It is 0 or UINT64_MAX if writes have all their copies. */
+    uint64_t fewer_copies_ms;
+    char can_lead[256]; /* Names the members that lead or could take over now. */
+    /* If the witness refuses to vote for this node because the node lacks writes, this names the
+     * unavailable members that may have them. */
+    char waits_for[128];
+
+    /* `fetching` is true while the node fetches a snapshot, and `receiving` while a large message
+     * is arriving from another member. */
+    bool stopping, fetching, receiving;
+    bool repaired; /* True if the node has repaired a damaged state since it started. */
+    /* True if the node has recently compacted old revisions for lack of space. */
+    bool compacted_early;
+    /* True while the cluster has not formed, and the node waits for the other initial members. */
+    bool bootstrapping;
+    /* While `bootstrapping`, these are the Raft addresses of the members that have not answered. */
+    uint32_t n_waiting_for;
+    char waiting_for[VOTERS_MAX][ADDRESS_MAX + 1];
+
+    bool clock_known;
+    int64_t clock_ms; /* How far the node's clock is ahead of the clock of doctor's machine. */
+    /* The largest possible error of `clock_ms`, which is half the duration of the request. */
+    int64_t clock_error_ms;
+};
+
+/* Returns the node's name for use in a finding, or its URL if it has not responded. */
+static inline const char *node_label(const struct observed_node *node)
+{
+    return node->name[0] != '\0' ? node->name : node->url;
+}
+
+/* Holds one member from /cluster/info.  Only the leader knows its health and its progress. */
+struct observed_member {
+    char id[20], name[NODE_NAME_MAX + 1], role[16], http_addr[ADDRESS_MAX + 1],
+        raft_addr[ADDRESS_MAX + 1];
+    enum health health; /* This stays HEALTH_OK if no leader has reported. */
+    /* The member's Raft match index, and the number of entries by which it is behind the leader.
+     * Both are UINT64_MAX if they are unknown. */
+    uint64_t match, lag;
+    /* The highest cluster version that the member's program supports, or 0 or UINT64_MAX if that is
+     * unknown. */
+    uint64_t supported;
+    /* True if the member is behind, and has acknowledged no entry between two of doctor's
+     * queries. */
+    bool stuck;
+};
+
+/* Returns the member's name for use in a finding, or its Raft address if it has no name yet. */
+static inline const char *member_label(const struct observed_member *member)
+{
+    return member->name[0] != '\0' ? member->name : member->raft_addr;
+}
+
+static inline bool doctor_is_voter(const struct observed_member *member)
+{
+    return strcmp(member->role, "learner") != 0;
+}
+
+struct observed_cluster {
+    uint32_t n_nodes, n_members;
+    struct observed_node nodes[HOLDFAST_NODES_MAX];
+    struct observed_member members[MEMBERS_MAX];
+    /* If a new cluster runs at the addresses of an earlier one, these are the earlier cluster's
+     * remaining members, merged from the reports of all nodes. */
+    uint32_t n_survivors;
+    struct survivor survivors[MEMBERS_MAX];
+    /* True if the leader has contributed to the list of members.  Only then are the members' health
+     * and lag, and the next three fields, valid. */
+    bool from_leader;
+    uint64_t may_fail;       /* The cluster keeps serving if any `may_fail` more voters fail. */
+    char must_not_fail[256]; /* Names each member whose failure alone may stop the cluster. */
+    char weaknesses[512];    /* Describes each unhealthy voter and each broken link. */
+    uint64_t version;        /* The cluster version, or 0 if no node has listed the members. */
+    /* The cluster version that a pending upgrade leads to, or UINT64_MAX if none is pending. */
+    uint64_t upgrade_to;
+    char upgrade_waits_for[256];
+    char id[20]; /* The id of the cluster that `members` belong to, or "" if it is unknown. */
+    /* If the request for the members was refused, for example for lack of a token, these hold the
+     * error message and advice.  Otherwise they are empty. */
+    char refused[512], hint[512];
+};
+
+#endif

@@ -1,0 +1,41 @@
+/* accounts.h - reads, checks and copies the users and roles of a server that speaks etcd's API.
+ * Functions that return an int return COMMAND_OK, or print an error and return the exit status. */
+#ifndef TOOLS_ETCD_IMPORT_ACCOUNTS_H
+#define TOOLS_ETCD_IMPORT_ACCOUNTS_H
+
+#include "etcd_client.h"
+
+#include <src/api/etcd/etcd.pb-c.h>
+
+/* Holds all users and roles of one server.  A zeroed struct is valid and empty. */
+struct accounts {
+    size_t n_users, n_roles;
+    struct account_user {
+        char *name;
+        Etcd__RolesResponse *granted;
+    } *users;
+    struct account_role {
+        char *name;
+        /* The role's permissions.  Each key range appears only once, and none is empty. */
+        Etcd__RoleResponse *granted;
+    } *roles;
+};
+
+/* Frees the previous contents of *out, and reads all users and roles of the server into it. */
+int accounts_read(struct etcd *etcd, struct accounts *out);
+void accounts_clear(struct accounts *accounts);
+/* Returns NULL if there is no user of that name. */
+const struct account_user *accounts_find_user(const struct accounts *accounts, const char *name);
+
+/* Returns true if all users and roles are within Holdfast's limits.  It prints each one that is
+ * not. */
+bool accounts_fit(const struct accounts *accounts);
+/* Returns false if a user or role of `source` is also in `existing`, and has rights there that it
+ * lacks in `source`.  It prints each such user and role. */
+bool accounts_agree(const struct accounts *source, const struct accounts *existing);
+
+/* Adds the users and roles of `source` to the server `to`.  It never deletes anything, and is safe
+ * to repeat.  New users cannot log in with a password until the operator sets one. */
+int accounts_add(struct etcd *to, const struct accounts *source);
+
+#endif

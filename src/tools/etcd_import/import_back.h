@@ -1,0 +1,12 @@
+/* import_back.h - runs `holdfast etcd-import --back`, for users who return from Holdfast to
+ * etcd. */
+#ifndef TOOLS_ETCD_IMPORT_IMPORT_BACK_H
+#define TOOLS_ETCD_IMPORT_IMPORT_BACK_H
+
+#include "import_access.h"
+
+/* Copies the keys, leases, users and roles of the cluster move->from into the empty etcd move->to.
+ * It prints its own errors, and returns the exit status. */
+int import_back(struct move *move);
+
+#endif

@@ -1,0 +1,11 @@
+/* import_dry_run.h - runs `holdfast etcd-import --dry-run`, which only reads from etcd. */
+#ifndef TOOLS_ETCD_IMPORT_IMPORT_DRY_RUN_H
+#define TOOLS_ETCD_IMPORT_IMPORT_DRY_RUN_H
+
+#include "etcd_client.h"
+
+/* Lists what an import would leave behind, and any data that exceeds Holdfast's limits.  Returns
+ * the exit status, which is IMPORT_REFUSED if there is such data. */
+int import_dry_run(struct etcd *etcd, bool skips_users);
+
+#endif

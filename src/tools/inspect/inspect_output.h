@@ -1,0 +1,28 @@
+/* inspect_output.h - opens and closes the log or the state for `holdfast inspect`, and buffers the
+ * output while the file is being read. */
+#ifndef TOOLS_INSPECT_INSPECT_OUTPUT_H
+#define TOOLS_INSPECT_INSPECT_OUTPUT_H
+
+#include "inspect.h"
+
+#include <holdfast/err.h>
+#include <holdfast/readonly.h>
+
+/* The name of each enum inspect_table, in --table and in JSON output.  The list ends with NULL. */
+extern const char *const inspect_table_names[];
+
+/* Opens the log or the state for reading, and creates the output buffer inspect->out.  On failure,
+ * it prints an error, sets *status to the exit status, and returns NULL. */
+struct readonly *inspect_open(struct inspect *inspect, enum readonly_env which, int *status);
+
+/* Copies the output buffer of the struct inspect `arg` to standard output, and empties it.  This
+ * can block, so call it only while no read transaction is open. */
+void inspect_print(void *arg);
+
+/* Closes `readonly`, prints the remaining output, and frees the buffer.  If `err` is OK, it returns
+ * `status`.  Otherwise it reports that `what` ("log" or "state") cannot be read further, and
+ * returns exit status 1. */
+int inspect_close(struct inspect *inspect, struct readonly *readonly, const char *what,
+                  enum err err, int status);
+
+#endif

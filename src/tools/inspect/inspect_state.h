@@ -1,0 +1,23 @@
+/* inspect_state.h - prints one table of a node's state file. */
+#ifndef TOOLS_INSPECT_INSPECT_STATE_H
+#define TOOLS_INSPECT_INSPECT_STATE_H
+
+#include "inspect.h"
+
+#include <holdfast/command.h>
+#include <holdfast/json.h>
+#include <holdfast/readonly.h>
+
+#include <stdio.h>
+
+/* Runs `holdfast inspect state`.  It prints its own errors, and returns the exit status. */
+int inspect_state(struct inspect *inspect);
+
+/* Writes one row of the table members, auth, idempotency or meta to `out`, as a line of text or
+ * JSON with its newline.  A row that cannot be decoded is shown as damaged. */
+void inspect_write_item(FILE *out, bool json, const struct readonly_item *item);
+
+/* Adds the member's id, name and addresses to an open JSON object. */
+void inspect_write_member_json(struct json *json, const struct member_info *member);
+
+#endif
