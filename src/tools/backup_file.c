@@ -95,13 +95,17 @@ static enum err check_sha256(struct backup_file *backup)
     char wanted[SHA256_TEXT_MAX], found[SHA256_TEXT_MAX];
     const char *path = backup->path, *damage = NULL;
     int code = checksums_read(path, wanted);
-    if (code == EINVAL)
+    if (code == EINVAL) {
         damage = "has a .sha256 file that does not begin with a checksum";
-    else if (code == 0 && (code = checksums_of_file(path, found)) == 0 &&
-             strcmp(wanted, found) != 0)
-        damage = "is damaged: it does not match its .sha256 file";
-    else if (code == ENOENT && (code = checksums_check_trailer(path)) == EINVAL)
-        damage = "is damaged: it does not match the SHA-256 at its end";
+    } else if (code == 0) {
+        code = checksums_of_file(path, found);
+        if (code == 0 && strcmp(wanted, found) != 0)
+            damage = "is damaged: it does not match its .sha256 file";
+    } else if (code == ENOENT) {
+        code = checksums_check_trailer(path);
+        if (code == EINVAL)
+            damage = "is damaged: it does not match the SHA-256 at its end";
+    }
     backup->has_sha256 = code == 0;
     if (damage != NULL)
         return fail(backup, ERR_CORRUPT, "%s %s; use another backup", path, damage);
@@ -171,8 +175,9 @@ static enum err check_file(struct backup_file *backup)
     else
         run_hashing(&hashing);
     backup->has_sha256 = hashing.backup.has_sha256;
-    return err != OK || hashing.err == OK ? err
-                                          : fail(backup, hashing.err, "%s", hashing.backup.message);
+    if (err == OK && hashing.err != OK)
+        return fail(backup, hashing.err, "%s", hashing.backup.message);
+    return err;
 }
 
 /* ---- Opening a verified backup */
@@ -238,8 +243,12 @@ bool backup_file_read_position(const char *path, struct backup_position *out)
     int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     if (fd < 0)
         return false;
-    for (ssize_t got; err == OK && !decoder.ended && (got = read(fd, bytes, sizeof bytes)) > 0;)
+    while (err == OK && !decoder.ended) {
+        ssize_t got = read(fd, bytes, sizeof bytes);
+        if (got <= 0)
+            break;
         err = row_decoder_feed(&decoder, slice_of(bytes, (size_t)got));
+    }
     close(fd);
     row_stream_fini(&decoder.stream);
     return err == ERR_NOT_FOUND || (err == OK && decoder.ended);

@@ -63,7 +63,8 @@ int backup_folder_list(const char *folder, struct stored_backup **out, size_t *n
     for (int i = 0; i < n_entries; i++) {
         char path[SUMS_PATH_MAX];
         if (find_file(path, folder, entries[i]->d_name, "")) {
-            struct stored_backup *backup = &(*out)[(*n)++];
+            struct stored_backup *backup = *out + *n;
+            *n += 1;
             snprintf(backup->name, sizeof backup->name, "%.*s", BACKUP_NAME_MAX - 1,
                      entries[i]->d_name);
             backup->is_readable = backup_file_read_position(path, &backup->position);
@@ -77,7 +78,9 @@ int backup_folder_list(const char *folder, struct stored_backup **out, size_t *n
 static int remove_file(const char *folder, const char *name, const char *suffix)
 {
     char path[SUMS_PATH_MAX];
-    return !find_file(path, folder, name, suffix) || unlink(path) == 0 ? 0 : errno;
+    if (!find_file(path, folder, name, suffix))
+        return 0;
+    return unlink(path) == 0 ? 0 : errno;
 }
 
 /* The checksum file is deleted first, so that a crash cannot leave it behind without its backup. */

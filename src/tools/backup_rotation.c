@@ -27,8 +27,11 @@ void backup_rotation_decide(const struct stored_backup *backups, size_t n,
             fates[i] = BACKUP_UNREADABLE;
         else
             fates[i] = backup_rotation_compare(backups[i].position, newest->position);
-        uint64_t *on_this_side = order > 0 ? &named_later : &named_earlier;
-        if (fates[i] == BACKUP_EXPIRED && ++*on_this_side < keep)
+        if (fates[i] != BACKUP_EXPIRED)
+            continue;
+        uint64_t *n_in_group = order > 0 ? &named_later : &named_earlier;
+        *n_in_group += 1;
+        if (*n_in_group < keep)
             fates[i] = BACKUP_RECENT;
     }
 }

@@ -31,12 +31,16 @@ static const struct flag profile_settings[] = {
  * $XDG_CONFIG_HOME/holdfast, or ~/.config/holdfast without that variable. */
 static bool find_profile(char folder[PATH_SIZE_MAX], char path[PATH_SIZE_MAX])
 {
+    enum { FILE_NAME_ROOM = 16 };
     const char *config = getenv("XDG_CONFIG_HOME"), *home = getenv("HOME");
-    int size = config != NULL && config[0] == '/' ? snprintf(folder, PATH_SIZE_MAX, "%s", config)
-               : home != NULL && home[0] == '/'
-                   ? snprintf(folder, PATH_SIZE_MAX, "%s/.config", home)
-                   : PATH_SIZE_MAX;
-    return size < PATH_SIZE_MAX - 16 &&
+    int size;
+    if (config != NULL && config[0] == '/')
+        size = snprintf(folder, PATH_SIZE_MAX, "%s", config);
+    else if (home != NULL && home[0] == '/')
+        size = snprintf(folder, PATH_SIZE_MAX, "%s/.config", home);
+    else
+        return false;
+    return size < PATH_SIZE_MAX - FILE_NAME_ROOM &&
            snprintf(path, PATH_SIZE_MAX, "%s/holdfast", folder) < PATH_SIZE_MAX &&
            access(path, F_OK) == 0;
 }
@@ -47,9 +51,10 @@ static char *absolute(const char *folder, const char *path)
     const char *home = getenv("HOME");
     if (strncmp(path, "~/", 2) == 0 && home != NULL)
         snprintf(out, sizeof out, "%s%s", home, path + 1);
+    else if (path[0] == '/')
+        snprintf(out, sizeof out, "%s", path);
     else
-        snprintf(out, sizeof out, "%s%s%s", path[0] == '/' ? "" : folder, path[0] == '/' ? "" : "/",
-                 path);
+        snprintf(out, sizeof out, "%s/%s", folder, path);
     return memory_strdup(out);
 }
 
@@ -91,14 +96,18 @@ static void fill(const char **setting, const char *value)
  * the token file. */
 static void fill_all(struct connect *connect, const struct connect *from)
 {
-    bool own = connect->cert != NULL || connect->key != NULL;
-    bool token = connect->token != NULL || connect->token_file != NULL;
+    bool has_certificate = connect->cert != NULL || connect->key != NULL;
+    bool has_token = connect->token != NULL || connect->token_file != NULL;
     fill(&connect->endpoints, from->endpoints);
     fill(&connect->cacert, from->cacert);
-    fill(&connect->cert, own ? NULL : from->cert);
-    fill(&connect->key, own ? NULL : from->key);
-    fill(&connect->token, token ? NULL : from->token);
-    fill(&connect->token_file, token ? NULL : from->token_file);
+    if (!has_certificate) {
+        connect->cert = from->cert;
+        connect->key = from->key;
+    }
+    if (!has_token) {
+        connect->token = from->token;
+        connect->token_file = from->token_file;
+    }
     connect->insecure = connect->insecure || from->insecure;
 }
 
@@ -154,8 +163,9 @@ static bool resolve_settings(struct connect *connect, char *why)
     if (connect->endpoints == NULL && variable("ETCDCTL_ENDPOINTS") != NULL)
         fputs("holdfast: ETCDCTL_ENDPOINTS is ignored; set HOLDFAST_ENDPOINTS\n", stderr);
     fill(&connect->endpoints, "localhost:8001,8002,8003");
-    return (connect->token != NULL || connect->token_file == NULL || read_token(connect, why)) &&
-           (connect->key == NULL || check_key(connect->key, why));
+    if (connect->token == NULL && connect->token_file != NULL && !read_token(connect, why))
+        return false;
+    return connect->key == NULL || check_key(connect->key, why);
 }
 
 int connect_open(struct connect *connect, struct holdfast_options *options, struct holdfast **out)

@@ -51,10 +51,12 @@ static bool take_own(unsigned groups, int *argc, char **argv, struct new_cluster
             i++;
             continue;
         }
-        if (value == NULL && flag->argument == NULL)
+        if (value == NULL && flag->argument == NULL) {
             value = "true";
-        else if (value == NULL && i + 1 < *argc)
-            value = argv[i + taken++];
+        } else if (value == NULL && i + 1 < *argc) {
+            value = argv[i + 1];
+            taken = 2;
+        }
         if (value == NULL || !flag->read(flag, value, (char *)out + flag->at, why))
             return print_failure("--%s: %s", flag->name, why);
         memmove(argv + i, argv + i + taken, (size_t)(*argc - i - taken + 1) * sizeof *argv);

@@ -56,14 +56,13 @@ static bool find_only(const char *data_dir, char out[OPTION_PATH_MAX])
 {
     char names[512] = "", path[OPTION_PATH_MAX], denied[OPTION_PATH_MAX] = "";
     unsigned n = 0;
-    struct dirent *entry;
     DIR *dir = opendir(data_dir);
     if (dir == NULL && errno == EACCES)
         return report_denied(data_dir);
     if (dir == NULL)
         return print_failure("cannot read the data directory %s: %s; name it with --data-dir",
                              data_dir, strerror(errno));
-    while ((entry = readdir(dir)) != NULL) {
+    for (struct dirent *entry = readdir(dir); entry != NULL; entry = readdir(dir)) {
         if (entry->d_name[0] == '.' || !join(path, data_dir, entry->d_name) ||
             strcmp(entry->d_name, "lost+found") == 0 || !is_node(path, denied))
             continue;

@@ -10,13 +10,13 @@
 
 /* A scan ends its read transaction after this time, so that a running node can reuse the pages that
  * it has freed meanwhile. */
-enum { VIEW_US = 50 * 1000 };
-/* A caller with an `after_view` callback buffers its output during a read transaction.  Ending the
+enum { TXN_US_MAX = 50 * 1000 };
+/* A caller with an `after_txn` callback buffers its output during a read transaction.  Ending the
  * transaction after this many bytes keeps that buffer small. */
-enum { VIEW_BYTES = 1024 * 1024 };
+enum { TXN_BYTES_MAX = 1024 * 1024 };
 
 /* Tracks the age and size of a scan's current read transaction. */
-struct view {
+struct read_txn {
     struct walk *walk;
     uint64_t began_us;
     size_t bytes;
@@ -25,39 +25,39 @@ struct view {
     bool paused, ended;
 };
 
-static enum err begin_view(struct view *view)
+static enum err begin_txn(struct read_txn *txn)
 {
-    view->began_us = clock_monotonic_us();
-    view->bytes = 0;
-    view->paused = false;
-    enum err err = readonly_begin(view->walk->readonly);
-    if (err == OK && view->walk->begin != NULL)
-        view->walk->begin(view->walk->arg, view->walk->readonly);
+    txn->began_us = clock_monotonic_us();
+    txn->bytes = 0;
+    txn->paused = false;
+    enum err err = readonly_begin(txn->walk->readonly);
+    if (err == OK && txn->walk->begin != NULL)
+        txn->walk->begin(txn->walk->arg, txn->walk->readonly);
     return err;
 }
 
-static void end_view(struct view *view)
+static void end_txn(struct read_txn *txn)
 {
-    readonly_end(view->walk->readonly);
-    if (view->walk->after_view != NULL)
-        view->walk->after_view(view->walk->arg);
+    readonly_end(txn->walk->readonly);
+    if (txn->walk->after_txn != NULL)
+        txn->walk->after_txn(txn->walk->arg);
 }
 
 /* Counts one visited item of size `bytes`, and returns true if the scan may go on in the same read
  * transaction.  `wanted` is false if the caller's callback wants no more items. */
-static bool view_continues(struct view *view, bool wanted, size_t bytes)
+static bool txn_continues(struct read_txn *txn, bool wanted, size_t bytes)
 {
-    view->ended = !wanted;
-    view->bytes += bytes;
-    view->paused = (view->walk->after_view != NULL && view->bytes > VIEW_BYTES) ||
-                   clock_monotonic_us() - view->began_us > VIEW_US;
-    return !view->ended && !view->paused;
+    txn->ended = !wanted;
+    txn->bytes += bytes;
+    txn->paused = (txn->walk->after_txn != NULL && txn->bytes > TXN_BYTES_MAX) ||
+                  clock_monotonic_us() - txn->began_us > TXN_US_MAX;
+    return !txn->ended && !txn->paused;
 }
 
 /* ---- Scanning the log */
 
 struct log_walk {
-    struct view view;
+    struct read_txn txn;
     walk_entry_fn *fn;
     raft_index next;
     /* The term of the entry before `next`, or 0 if the current transaction has not seen it. */
@@ -71,19 +71,23 @@ static bool on_entry(void *arg, const struct readonly_entry *entry)
     /* Each transaction starts one entry early, only to learn that entry's term.  The callback gets
      * only the entries from `next` on. */
     if (entry->index >= log->next) {
-        more = view_continues(&log->view, log->fn(log->view.walk->arg, entry, log->next, log->term),
-                              entry->bytes.size);
+        bool wanted = log->fn(log->txn.walk->arg, entry, log->next, log->term);
+        more = txn_continues(&log->txn, wanted, entry->bytes.size);
         log->next = entry->index + 1;
     }
-    log->term = entry->err == OK ? entry->record.term : log->term;
+    if (entry->err == OK)
+        log->term = entry->record.term;
     return more;
 }
 
 enum err walk_log(struct walk *walk, raft_index first, walk_entry_fn *fn)
 {
-    struct log_walk log = { .view = { .walk = walk, .paused = true }, .fn = fn, .next = first };
+    struct log_walk log = { .txn = { .walk = walk, .paused = true }, .fn = fn, .next = first };
     enum err err = OK;
-    while (err == OK && log.view.paused && !log.view.ended && (err = begin_view(&log.view)) == OK) {
+    while (err == OK && log.txn.paused && !log.txn.ended) {
+        err = begin_txn(&log.txn);
+        if (err != OK)
+            break;
         uint64_t base = 0;
         /* Since the last transaction, a running node may have dropped its oldest entries or
          * replaced its newest ones.  So forget the previous term, and look up where the log begins
@@ -94,9 +98,9 @@ enum err walk_log(struct walk *walk, raft_index first, walk_entry_fn *fn)
             log.next = base + 1;
             readonly_number(walk->readonly, "base_term", &log.term);
         }
-        err = readonly_entries(walk->readonly, log.next > base + 1 ? log.next - 1 : log.next,
-                               on_entry, &log);
-        end_view(&log.view);
+        raft_index start = log.next > base + 1 ? log.next - 1 : log.next;
+        err = readonly_entries(walk->readonly, start, on_entry, &log);
+        end_txn(&log.txn);
     }
     return err;
 }
@@ -104,7 +108,7 @@ enum err walk_log(struct walk *walk, raft_index first, walk_entry_fn *fn)
 /* ---- Scanning the state */
 
 struct state_walk {
-    struct view view;
+    struct read_txn txn;
     readonly_item_fn *fn;
     struct slice prefix;
     /* The last key visited; the next transaction resumes after it. */
@@ -119,20 +123,23 @@ static bool on_item(void *arg, const struct readonly_item *item)
         return false;
     memcpy(state->key, item->key.data, item->key.size);
     state->key_size = item->key.size;
-    return view_continues(&state->view, state->fn(state->view.walk->arg, item), item->content.size);
+    bool wanted = state->fn(state->txn.walk->arg, item);
+    return txn_continues(&state->txn, wanted, item->content.size);
 }
 
 enum err walk_state(struct walk *walk, enum state_table table, struct slice prefix,
                     readonly_item_fn *fn)
 {
-    struct state_walk state = { .view = { .walk = walk, .paused = true },
+    struct state_walk state = { .txn = { .walk = walk, .paused = true },
                                 .fn = fn,
                                 .prefix = prefix };
     enum err err = OK;
     if (prefix.size > KEY_SIZE_MAX)
         return OK; /* No key can have such a long prefix. */
-    while (err == OK && state.view.paused && !state.view.ended &&
-           (err = begin_view(&state.view)) == OK) {
+    while (err == OK && state.txn.paused && !state.txn.ended) {
+        err = begin_txn(&state.txn);
+        if (err != OK)
+            break;
         /* Start from a copy of the key, because on_item overwrites state.key during the scan. */
         unsigned char from[KEY_SIZE_MAX];
         bool exclusive = state.key_size > 0;
@@ -140,18 +147,21 @@ enum err walk_state(struct walk *walk, enum state_table table, struct slice pref
         slice_copy(from, slice_of(exclusive ? state.key : prefix.data, size));
         err =
             readonly_items(walk->readonly, table, slice_of(from, size), exclusive, on_item, &state);
-        end_view(&state.view);
+        end_txn(&state.txn);
     }
     return err;
 }
 
 enum err walk_statemachine(struct walk *walk, walk_page_fn *fn, void *arg)
 {
-    struct view view = { .walk = walk };
+    struct read_txn txn = { .walk = walk };
     struct statemachine *sm = NULL;
     uint64_t loaded = 0, transaction;
     enum err err = OK;
-    while (err == OK && !view.ended && (err = begin_view(&view)) == OK) {
+    while (err == OK && !txn.ended) {
+        err = begin_txn(&txn);
+        if (err != OK)
+            break;
         struct state_store *store = readonly_store(walk->readonly, &transaction);
         /* The state machine caches data from the file.  If a running node has written to the file
          * since the last transaction, that cache is stale, so load a new state machine. */
@@ -162,8 +172,8 @@ enum err walk_statemachine(struct walk *walk, walk_page_fn *fn, void *arg)
             loaded = transaction;
         }
         if (err == OK)
-            err = fn(arg, sm, &view.ended);
-        end_view(&view);
+            err = fn(arg, sm, &txn.ended);
+        end_txn(&txn);
     }
     statemachine_free(sm);
     return err;
@@ -181,15 +191,15 @@ struct keys_walk {
 static enum err read_keys(void *arg, struct statemachine *sm, bool *done)
 {
     struct keys_walk *keys = arg;
-    const struct kv_position view = kv_view_at(statemachine_revision(sm));
+    const struct kv_position latest = kv_view_at(statemachine_revision(sm));
     struct list_result page = { 0 };
     struct kv_item listed = { 0 }, item;
     uint64_t work = UINT64_MAX;
     size_t at = 0, bytes = 0;
-    enum err err = statemachine_list(sm, view, &keys->query, &page, &work);
-    while (!*done && bytes < VIEW_BYTES && kv_page_next(&page.items, &at, &listed)) {
+    enum err err = statemachine_list(sm, latest, &keys->query, &page, &work);
+    while (!*done && bytes < TXN_BYTES_MAX && kv_page_next(&page.items, &at, &listed)) {
         struct blob *buffer = NULL;
-        bool is_damaged = statemachine_get(sm, view, listed.key, SIZE_MAX, &item, &buffer) != OK;
+        bool is_damaged = statemachine_get(sm, latest, listed.key, SIZE_MAX, &item, &buffer) != OK;
         struct key_lease lease = statemachine_key_lease(sm, is_damaged ? 0 : item.lease);
         *done = !keys->fn(keys->walk->arg, is_damaged ? &listed : &item, lease, is_damaged);
         blob_unref(buffer);

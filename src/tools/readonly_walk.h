@@ -20,7 +20,7 @@ struct walk {
     /* If not NULL, this is called at the start of each read transaction. */
     void (*begin)(void *arg, struct readonly *readonly);
     /* If not NULL, this is called after each read transaction has ended.  Print output here. */
-    void (*after_view)(void *arg);
+    void (*after_txn)(void *arg);
 };
 
 /* Receives one log entry, and returns false to end the scan.  `expected` is the index that the

@@ -121,9 +121,10 @@ static bool ask_confirmation(bool yes)
 static bool confirm(void *arg, const struct recovery *found)
 {
     struct dialogue *dialogue = arg;
-    const struct moment at_most = { found->revision + found->last - found->applied,
-                                    found->last_ms };
-    if (!new_cluster_check_jump(at_most, dialogue->flags->min_revision))
+    /* Each log entry that the state has not applied yet can raise the revision by at most one. */
+    uint64_t unapplied_entries = found->last - found->applied;
+    const struct moment highest_possible = { found->revision + unapplied_entries, found->last_ms };
+    if (!new_cluster_check_jump(highest_possible, dialogue->flags->min_revision))
         return false;
     name_members_to_stop(dialogue->members);
     describe(dialogue->path, found);

@@ -108,8 +108,8 @@ static enum err edit_state(void *arg, struct state_store *state)
 
 /* ---- Creating the data directory */
 
-static uint64_t new_cluster(uint64_t of_members, uint64_t of_file,
-                            const struct restore_point *point)
+static uint64_t new_cluster_id(uint64_t of_members, uint64_t of_file,
+                               const struct restore_point *point)
 {
     unsigned char bytes[24];
     little_endian_put(bytes, of_members, 8);
@@ -155,8 +155,9 @@ static int refuse_directory(enum err err, const char *message)
                         message);
 }
 
-static int make(const char *path, const struct options *options, struct node_config *config,
-                const struct backup_file *backup, struct restore *restore)
+static int create_directory(const char *path, const struct options *options,
+                            struct node_config *config, const struct backup_file *backup,
+                            struct restore *restore)
 {
     char message[STORAGE_MESSAGE_MAX];
     const struct adoption adopt = { edit_state, restore,
@@ -168,7 +169,7 @@ static int make(const char *path, const struct options *options, struct node_con
      * current time, and differs from that of an earlier restore of the same backup. */
     uint64_t unique = config->n_members == 1 ? identity->lineage.founded_ms : 0;
     identity->cluster =
-        new_cluster(identity->cluster ^ unique, backup->info.checksum, &restore->point);
+        new_cluster_id(identity->cluster ^ unique, backup->info.checksum, &restore->point);
     enum err err = data_directory_restore(path, identity, &backup->file, &adopt, message);
     statemachine_free(restore->sm);
     if (err != OK)
@@ -251,7 +252,7 @@ static int run(struct options *options, const struct new_cluster_flags *flags, c
     status = open_backup(file, flags, config.n_members, backup, &restore.point);
     file_user_resume();
     if (status == EXIT_STATUS_OK)
-        return make(path, options, &config, backup, &restore);
+        return create_directory(path, options, &config, backup, &restore);
     data_directory_withdraw_restore(path, &announcement);
     return status;
 }

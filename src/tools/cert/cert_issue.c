@@ -27,7 +27,8 @@
 #include <unistd.h>
 
 #define DAY_MS (24ULL * 60 * 60 * 1000)
-enum { CA_DAYS = 3650, DAYS = 825, SKEW_SECONDS = 3600, SERIAL_BYTES = 16 };
+enum { DAY_SECONDS = 24 * 60 * 60 };
+enum { CA_DAYS = 3650, MEMBER_DAYS = 825, SKEW_SECONDS = 3600, SERIAL_BYTES = 16 };
 
 const char *cert_reason(void)
 {
@@ -75,7 +76,7 @@ static EVP_PKEY *read_key(const char *path, char *why)
     return key;
 }
 
-/* Writes the contents of a memory BIO to a file, and frees the BIO even on failure.  An existing
+/* Writes the contents of a memory BIO to a file, and frees the BIO even on failure.  An may_exist
  * file is an error unless `replace` is true. */
 static bool write_bio(const char *path, BIO *bio, unsigned mode, bool replace, char *why)
 {
@@ -101,11 +102,11 @@ static bool write_certificate(const char *path, X509 *certificate, bool replace,
     return write_bio(path, bio, 0644, replace, why);
 }
 
-/* Returns the key in the file `path` if `existing` is true and the file exists, as for a renewal.
+/* Returns the key in the file `path` if `may_exist` is true and the file exists, as for a renewal.
  * Otherwise it generates a new key and writes it to `path`. */
-static EVP_PKEY *load_or_create_key(const char *path, bool existing, char *why)
+static EVP_PKEY *load_or_create_key(const char *path, bool may_exist, char *why)
 {
-    if (existing && access(path, F_OK) == 0)
+    if (may_exist && access(path, F_OK) == 0)
         return read_key(path, why);
     EVP_PKEY *key = EVP_EC_gen("P-256");
     if (key == NULL)
@@ -150,8 +151,8 @@ static bool set_basics(X509 *certificate, EVP_PKEY *key, uint64_t valid_ms)
     uint64_t seconds = valid_ms / 1000;
     return X509_set_version(certificate, X509_VERSION_3) == 1 && set_serial(certificate) &&
            X509_time_adj_ex(X509_getm_notBefore(certificate), 0, -SKEW_SECONDS, &now) != NULL &&
-           X509_time_adj_ex(X509_getm_notAfter(certificate), (int)(seconds / 86400),
-                            (long)(seconds % 86400), &now) != NULL &&
+           X509_time_adj_ex(X509_getm_notAfter(certificate), (int)(seconds / DAY_SECONDS),
+                            (long)(seconds % DAY_SECONDS), &now) != NULL &&
            X509_set_pubkey(certificate, key) == 1;
 }
 
@@ -184,7 +185,7 @@ static bool fill_member(X509 *certificate, EVP_PKEY *key, X509 *ca, EVP_PKEY *ca
                         const struct cert_names *names, uint64_t valid_ms)
 {
     const char *uses = names->serves ? "serverAuth,clientAuth" : "clientAuth";
-    char hosts[CERT_NAMES_MAX * 257] = "";
+    char hosts[CERT_NAMES_MAX * (sizeof names->hosts[0] + 1)] = "";
     for (unsigned i = 0; i < names->n; i++)
         text_append(hosts, sizeof hosts, ",", names->hosts[i]);
     return set_basics(certificate, key, valid_ms) && set_name(certificate, names->name) &&
@@ -313,7 +314,7 @@ static bool issue(const struct cert_options *options, const struct cert_names *n
                         : NULL;
     bool ok = key != NULL;
     if (ok && !fill_member(certificate, key, ca.certificate, ca.key, names,
-                           options->valid_ms != 0 ? options->valid_ms : DAYS * DAY_MS))
+                           options->valid_ms != 0 ? options->valid_ms : MEMBER_DAYS * DAY_MS))
         ok = reject(why, "cannot create the certificate: %s", cert_reason());
     ok = ok && write_certificate(crt, certificate, options->renew, why);
     X509_free(certificate);

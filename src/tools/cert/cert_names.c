@@ -14,11 +14,13 @@
  * Underscores are allowed too. */
 static bool is_host(const char *text)
 {
+    enum { DNS_NAME_SIZE_MAX = 253 };
+    static const char allowed[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_";
     size_t size = strlen(text);
     const char *rest = strncmp(text, "*.", 2) == 0 ? text + 2 : text;
-    return size <= 253 && rest[0] != '\0' && rest[0] != '.' && rest[0] != '-' &&
-           rest[strspn(
-               rest, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_")] == '\0';
+    bool starts_well = rest[0] != '\0' && rest[0] != '.' && rest[0] != '-';
+    return size <= DNS_NAME_SIZE_MAX && starts_well && rest[strspn(rest, allowed)] == '\0';
 }
 
 static bool is_address(const char *text)

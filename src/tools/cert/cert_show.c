@@ -28,10 +28,9 @@ static void name_text(const X509_NAME *name, char out[NAME_TEXT_MAX])
 {
     unsigned char *text = NULL;
     int at = X509_NAME_get_index_by_NID(name, NID_commonName, -1);
-    int size =
-        at < 0
-            ? -1
-            : ASN1_STRING_to_UTF8(&text, X509_NAME_ENTRY_get_data(X509_NAME_get_entry(name, at)));
+    int size = -1;
+    if (at >= 0)
+        size = ASN1_STRING_to_UTF8(&text, X509_NAME_ENTRY_get_data(X509_NAME_get_entry(name, at)));
     if (size < 0) {
         X509_NAME_oneline(name, out, NAME_TEXT_MAX);
         return;
@@ -104,13 +103,16 @@ static bool print_certificate(X509 *certificate)
 static int show_file(const char *path)
 {
     FILE *file = fopen(path, "re");
-    X509 *certificate;
     unsigned n = 0, valid = 0;
     if (file == NULL)
         return usage_error("cannot read %s: %s; for a server's certificate, write HOST:PORT", path,
                            strerror(errno));
-    while ((certificate = PEM_read_X509(file, NULL, NULL, NULL)) != NULL) {
-        valid += print_certificate(certificate);
+    for (;;) {
+        X509 *certificate = PEM_read_X509(file, NULL, NULL, NULL);
+        if (certificate == NULL)
+            break;
+        if (print_certificate(certificate))
+            valid++;
         X509_free(certificate);
         n++;
     }
@@ -130,7 +132,8 @@ static int show_chain(SSL *tls, const char *address)
     if (n <= 0)
         return usage_error("%s presents no certificate", address);
     for (int i = 0; i < n; i++)
-        valid += print_certificate(sk_X509_value(chain, i));
+        if (print_certificate(sk_X509_value(chain, i)))
+            valid++;
     return valid == n ? COMMAND_OK : COMMAND_NOT_FOUND;
 }
 
@@ -171,7 +174,8 @@ static int show_server(const char *address)
     if (!address_parse(address, false, host, &port, why))
         return usage_error("%s", why);
     snprintf(port_text, sizeof port_text, "%u", port);
-    int error, fd = address_connect(host, port_text, TIMEOUT_SECONDS, &error);
+    int error;
+    int fd = address_connect(host, port_text, TIMEOUT_SECONDS, &error);
     if (error != 0)
         return usage_error("%s has no address: %s", host, gai_strerror(error));
     if (fd < 0)
@@ -186,6 +190,6 @@ int cert_show(const char *what)
     static const char scheme[] = "https://";
     if (strncmp(what, scheme, sizeof scheme - 1) == 0)
         return show_server(what + sizeof scheme - 1);
-    return strchr(what, ':') != NULL && access(what, F_OK) != 0 ? show_server(what)
-                                                                : show_file(what);
+    bool is_address = strchr(what, ':') != NULL && access(what, F_OK) != 0;
+    return is_address ? show_server(what) : show_file(what);
 }

@@ -202,8 +202,10 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     out->unused_bytes = number(json, "unused_bytes");
     out->clock_known = out->time_ms != UINT64_MAX;
     if (out->clock_known) {
-        out->clock_ms = (int64_t)(out->time_ms - (before_ms + (after_ms - before_ms) / 2));
-        out->clock_error_ms = (int64_t)((after_ms - before_ms) / 2 + 1);
+        /* Assume that the node has read its clock halfway through the request. */
+        uint64_t half_request_ms = (after_ms - before_ms) / 2;
+        out->clock_ms = (int64_t)(out->time_ms - (before_ms + half_request_ms));
+        out->clock_error_ms = (int64_t)(half_request_ms + 1);
     }
     out->responds = out->id[0] != '\0';
     cJSON_Delete(json);
@@ -369,7 +371,8 @@ static bool is_stable(const struct observed_cluster *cluster)
         const struct observed_node *node = &cluster->nodes[i];
         if (!doctor_in_cluster(cluster, node))
             continue;
-        leaders += strcmp(node->state, "leader") == 0;
+        if (strcmp(node->state, "leader") == 0)
+            leaders++;
         if (first == NULL)
             first = node;
         if (node->term != first->term || strcmp(node->leader, first->leader) != 0)
@@ -383,8 +386,10 @@ static bool is_stable(const struct observed_cluster *cluster)
  * reports before their link counts as working. */
 static bool needs_another_sample(const struct observed_cluster *cluster, int samples)
 {
-    return (samples < SAMPLES_MAX && !is_stable(cluster)) ||
-           (samples < LINK_SAMPLES_MAX && strstr(cluster->weaknesses, "the link ") != NULL);
+    bool has_broken_link = strstr(cluster->weaknesses, "the link ") != NULL;
+    if (has_broken_link && samples < LINK_SAMPLES_MAX)
+        return true;
+    return !is_stable(cluster) && samples < SAMPLES_MAX;
 }
 
 static bool any_behind(const struct observed_cluster *cluster)
@@ -404,10 +409,12 @@ static void find_stuck(struct holdfast *db, struct observed_cluster *cluster)
     query_members(db, NULL, later);
     for (uint32_t i = 0; later->from_leader && i < cluster->n_members; i++) {
         struct observed_member *member = &cluster->members[i];
-        for (uint32_t j = 0; j < later->n_members; j++)
-            if (strcmp(later->members[j].id, member->id) == 0 && member->lag != UINT64_MAX &&
-                member->lag > 0 && later->members[j].lag > 0)
-                member->stuck = later->members[j].match == member->match;
+        bool was_behind = member->lag != UINT64_MAX && member->lag > 0;
+        for (uint32_t j = 0; was_behind && j < later->n_members; j++) {
+            const struct observed_member *now = &later->members[j];
+            if (strcmp(now->id, member->id) == 0 && now->lag > 0)
+                member->stuck = now->match == member->match;
+        }
     }
     free(later);
 }

@@ -29,7 +29,7 @@
 #include "doctor_survivors.h"
 #include "doctor_witness.h"
 
-enum { BACKUP_AGE_MAX_HOURS = 48 };
+enum { BACKUP_AGE_MAX_HOURS = 48, HOUR_MS = 3600 * 1000 };
 
 /* Returns true if a node that is still forming the cluster has heard from `member`.  Doctor may be
  * unable to ask such a member itself: members announce their HTTP addresses through the log, and a
@@ -71,12 +71,12 @@ static const struct observed_link *failed_link(const struct observed_cluster *cl
     for (uint32_t i = 0; i < cluster->n_nodes; i++) {
         const struct observed_node *node = &cluster->nodes[i];
         for (uint32_t j = 0; doctor_in_cluster(cluster, node) && j < node->n_unreachable; j++) {
-            if (strcmp(node->unreachable[j].id, member->id) != 0 ||
-                node->unreachable[j].calls_back != calls_back ||
-                (found != NULL && strcmp(node->state, "leader") != 0))
-                continue;
-            found = &node->unreachable[j];
-            *from = node;
+            const struct observed_link *link = &node->unreachable[j];
+            bool matches = strcmp(link->id, member->id) == 0 && link->calls_back == calls_back;
+            if (matches && (found == NULL || strcmp(node->state, "leader") == 0)) {
+                found = link;
+                *from = node;
+            }
         }
     }
     return found;
@@ -149,15 +149,28 @@ static struct lineage lineage_of(const struct observed_cluster *cluster)
  * Each criterion has its own bits, and a higher bit outweighs all lower ones. */
 static unsigned weight(const struct observed_cluster *cluster, const struct observed_cluster *other)
 {
-    unsigned nodes = 0;
+    enum {
+        PER_NODE = 1 << 8,
+        FORMED = 1 << 17,
+        RESTORED = 1 << 18,
+        LEADS_OTHER_MEMBERS = 1 << 19,
+        NEWER_AND_FORMED = 1 << 20,
+    };
+    bool is_newer = lineage_supersedes(lineage_of(cluster), lineage_of(other));
+    bool has_formed = !is_bootstrapping(cluster);
+    unsigned score = cluster->n_members;
     for (uint32_t i = 0; i < cluster->n_nodes; i++)
-        nodes += doctor_in_cluster(cluster, &cluster->nodes[i]);
-    unsigned newer = lineage_supersedes(lineage_of(cluster), lineage_of(other));
-    unsigned leads = cluster->from_leader && cluster->n_members > 1;
-    unsigned started = !is_bootstrapping(cluster);
-    unsigned restored = newer || lacks_backup(cluster, other->id);
-    return (newer & started) << 20 | leads << 19 | restored << 18 | started << 17 | nodes << 8 |
-           cluster->n_members;
+        if (doctor_in_cluster(cluster, &cluster->nodes[i]))
+            score += PER_NODE;
+    if (has_formed)
+        score += FORMED;
+    if (is_newer || lacks_backup(cluster, other->id))
+        score += RESTORED;
+    if (cluster->from_leader && cluster->n_members > 1)
+        score += LEADS_OTHER_MEMBERS;
+    if (is_newer && has_formed)
+        score += NEWER_AND_FORMED;
+    return score;
 }
 
 bool doctor_prefers(const struct observed_cluster *one, const struct observed_cluster *other)
@@ -170,7 +183,7 @@ bool doctor_prefers(const struct observed_cluster *one, const struct observed_cl
 static bool is_its_address(const struct observed_node *node, const struct observed_member *member)
 {
     const char *host = strstr(node->url, "://");
-    return host != NULL && strcmp(host + 3, member->http_addr) == 0;
+    return host != NULL && strcmp(host + strlen("://"), member->http_addr) == 0;
 }
 
 /* Returns true if `node` belongs to another cluster, and runs in place of the unreachable `member`.
@@ -294,8 +307,11 @@ static bool check_links(struct report *report, const struct observed_cluster *cl
 {
     const struct observed_node *from;
     const struct observed_link *link = failed_link(cluster, member, false, &from);
-    if (link == NULL || (!responds && strcmp(link->step, "resolve") != 0 &&
-                         strcmp(link->step, "tls") != 0 && strcmp(link->step, "protocol") != 0))
+    if (link == NULL)
+        return false;
+    bool is_misconfigured = strcmp(link->step, "resolve") == 0 || strcmp(link->step, "tls") == 0 ||
+                            strcmp(link->step, "protocol") == 0;
+    if (!responds && !is_misconfigured)
         return false;
     char advice[ADDRESS_MAX + 100];
     advise_link(link, advice, sizeof advice);
@@ -352,6 +368,16 @@ static void check_packet_sizes(struct report *report, const struct observed_clus
     }
 }
 
+static const char *explain_replacement(const struct observed_cluster *cluster,
+                                       const struct observed_node *replacement)
+{
+    if (is_bootstrapping(cluster))
+        return "";
+    if (lineage_supersedes(replacement->lineage, lineage_of(cluster)))
+        return ", which was restored from a backup of this one";
+    return ": its --data-dir was empty, or is an old one";
+}
+
 static void check_member(struct report *report, const struct observed_cluster *cluster,
                          const struct observed_member *member)
 {
@@ -381,10 +407,7 @@ static void check_member(struct report *report, const struct observed_cluster *c
                 cluster->from_leader ? "the leader cannot reach" : "does not answer");
     } else if (node == NULL && replacement != NULL)
         problem(report, name, advice, "the node at %s belongs to another cluster%s", at,
-                is_bootstrapping(cluster) ? ""
-                : lineage_supersedes(replacement->lineage, lineage_of(cluster))
-                    ? ", which was restored from a backup of this one"
-                    : ": its --data-dir was empty, or is an old one");
+                explain_replacement(cluster, replacement));
     else if (node == NULL && refusal_by(cluster, member) != NULL)
         problem(report, name, "", "is running, but refuses: %s", refusal_by(cluster, member));
     else if (node == NULL && !reachable)
@@ -567,9 +590,10 @@ static struct votes count_votes(const struct observed_cluster *cluster, bool wit
         if (!doctor_is_voter(member) || (!with_leaving && strcmp(member->role, "leaving") == 0))
             continue;
         count.all++;
-        count.reachable += is_reachable(cluster, member);
-        count.cut_off +=
-            !is_reachable(cluster, member) && doctor_node_of(cluster, member->id) != NULL;
+        if (is_reachable(cluster, member))
+            count.reachable++;
+        else if (doctor_node_of(cluster, member->id) != NULL)
+            count.cut_off++;
     }
     return count;
 }
@@ -681,17 +705,20 @@ static void check_lag(struct report *report, const struct observed_cluster *clus
 
 static void check_digests(struct report *report, const struct observed_cluster *cluster)
 {
-    unsigned equal = 0;
+    unsigned pairs_compared = 0;
     bool is_hidden = false;
     for (uint32_t i = 0; i < cluster->n_nodes; i++) {
         is_hidden |= cluster->nodes[i].responds && !cluster->nodes[i].witness &&
                      cluster->nodes[i].digest[0] == '\0';
         for (uint32_t j = 0; j < i; j++) {
             const struct observed_node *a = &cluster->nodes[j], *b = &cluster->nodes[i];
-            if (!a->responds || !b->responds || a->applied != b->applied || a->digest[0] == '\0' ||
-                b->digest[0] == '\0' || strcmp(a->cluster, b->cluster) != 0)
+            bool have_digests =
+                a->responds && b->responds && a->digest[0] != '\0' && b->digest[0] != '\0';
+            bool are_at_same_entry =
+                a->applied == b->applied && strcmp(a->cluster, b->cluster) == 0;
+            if (!have_digests || !are_at_same_entry)
                 continue;
-            equal++;
+            pairs_compared++;
             if (strcmp(a->digest, b->digest) != 0)
                 problem(report, node_label(b),
                         "see which of them raises an alarm, and replace that one",
@@ -699,7 +726,7 @@ static void check_digests(struct report *report, const struct observed_cluster *
                         a->applied);
         }
     }
-    if (equal > 0 && report->n[FINDING_PROBLEM] == 0)
+    if (pairs_compared > 0 && report->n[FINDING_PROBLEM] == 0)
         passed(report, "data", "nodes with the same applied index have the same digest");
     else if (is_hidden)
         noted(report, "data", "",
@@ -724,7 +751,7 @@ static void check_backup(struct report *report, const struct observed_cluster *c
                   "none is recorded yet");
         return;
     }
-    uint64_t hours = excess(newest->time_ms, newest->last_backup_ms) / (3600 * 1000);
+    uint64_t hours = excess(newest->time_ms, newest->last_backup_ms) / HOUR_MS;
     const char *when = TIME_TEXT(newest->last_backup_ms);
     if (hours >= BACKUP_AGE_MAX_HOURS)
         warning(report, "backup", "check the job that makes them, or: holdfast backup FILE",

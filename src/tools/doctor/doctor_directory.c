@@ -115,7 +115,10 @@ static void check_layout(struct directory_check *check)
 static void check_disk(struct directory_check *check)
 {
     const struct directory_scan *found = &check->directory;
-    const uint64_t critical = (uint64_t)64 << 20, low = (uint64_t)1 << 30;
+    enum { CRITICAL_BYTES = 64 * 1024 * 1024, LOW_BYTES = 1024 * 1024 * 1024 };
+    /* On a small disk, less than LOW_BYTES is normal, so warn only below a quarter of its size. */
+    bool is_low =
+        found->disk_free_bytes < LOW_BYTES && found->disk_free_bytes < found->disk_bytes / 4;
     const char *available = SIZE_TEXT(found->disk_free_bytes), *all = SIZE_TEXT(found->disk_bytes);
     const char *advice =
         found->disk_is_quota ? shortage_advice(SHORTAGE_DISK_QUOTA) : "free some disk space";
@@ -126,11 +129,11 @@ static void check_disk(struct directory_check *check)
         problem(check->report, "disk", shortage_advice(SHORTAGE_INODES),
                 "%s: the node cannot receive a snapshot or defragment",
                 shortage_cause(SHORTAGE_INODES));
-    else if (found->disk_free_bytes < critical)
+    else if (found->disk_free_bytes < CRITICAL_BYTES)
         problem(check->report, "disk", advice,
                 "%s of %s are free%s: writes are refused once the files must grow", available, all,
                 scope);
-    else if (found->disk_free_bytes < low && found->disk_free_bytes < found->disk_bytes / 4)
+    else if (is_low)
         warning(check->report, "disk", advice, "only %s of %s are free%s", available, all, scope);
     else
         passed(check->report, "disk", "%s of %s are free%s", available, all, scope);

@@ -26,7 +26,8 @@ struct log_check {
 
 static void report_damage(struct log_check *check, raft_index index, const char *what)
 {
-    if (++check->damaged <= DAMAGE_SHOWN_MAX)
+    check->damaged++;
+    if (check->damaged <= DAMAGE_SHOWN_MAX)
         problem(check->directory->report, "log", directory_check_advice(check->directory),
                 "entry %" PRIu64 " %s", index, what);
 }
@@ -53,13 +54,15 @@ static bool on_entry(void *arg, const struct readonly_entry *entry, raft_index e
         if (check->term_max > 0 && entry->record.term > check->term_max)
             report_damage(check, entry->index, "has a higher term than the node has ever seen");
     }
-    check->first = check->first == 0 ? entry->index : check->first;
+    if (check->first == 0)
+        check->first = entry->index;
     check->last = entry->index;
-    progress_line_show("log", ++check->checked, check->all, "entry");
+    check->checked++;
+    progress_line_show("log", check->checked, check->all, "entry");
     return true;
 }
 
-static void on_view(void *arg, struct readonly *readonly)
+static void on_txn_begin(void *arg, struct readonly *readonly)
 {
     struct log_check *check = arg;
     raft_index first, last;
@@ -92,15 +95,18 @@ static void conclude(struct log_check *check)
 void doctor_check_log(struct directory_check *directory)
 {
     struct log_check check = { .directory = directory };
-    struct walk walk = { .readonly = directory->log, .arg = &check, .begin = on_view };
+    struct walk walk = { .readonly = directory->log, .arg = &check, .begin = on_txn_begin };
     if (directory->log == NULL)
         return;
     directory_check_guard(directory, READONLY_LOG);
     enum err err = walk_log(&walk, 0, on_entry);
-    if (err != OK)
+    if (err != OK) {
         problem(directory->report, "log", directory_check_advice(directory),
                 "cannot be read after entry %" PRIu64 ": %s", check.last, err_text(err));
-    else if ((err = readonly_check_pages(directory->log)) != OK)
+        return;
+    }
+    err = readonly_check_pages(directory->log);
+    if (err != OK)
         problem(directory->report, "log", directory_check_advice(directory),
                 "cannot be written: %s",
                 err == ERR_CORRUPT ? "a page is damaged or missing" : err_text(err));

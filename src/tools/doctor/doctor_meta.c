@@ -129,10 +129,12 @@ static struct readonly_stats stats_of(struct readonly *readonly)
 static void check_space(struct directory_check *check, struct readonly *readonly, const char *name,
                         const char *flag)
 {
+    enum { WARN_AT_PERCENT = 80 };
     struct readonly_stats stats = stats_of(readonly);
     char advice[128];
     snprintf(advice, sizeof advice, "delete keys, or start the node with a larger %s", flag);
-    if (stats.map_bytes > 0 && stats.used_bytes / (stats.map_bytes / 100 + 1) >= 80)
+    uint64_t used_percent = stats.used_bytes / (stats.map_bytes / 100 + 1);
+    if (stats.map_bytes > 0 && used_percent >= WARN_AT_PERCENT)
         warning(check->report, name, advice,
                 "%s of the map's %s are in use: writes that do not fit are refused",
                 SIZE_TEXT(stats.used_bytes), SIZE_TEXT(stats.map_bytes));

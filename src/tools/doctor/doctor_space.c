@@ -50,11 +50,15 @@ static void check_unused(struct report *report, const struct observed_node *node
 
 static bool majority_can_store(const struct observed_cluster *cluster)
 {
-    int surplus = 0;
-    for (uint32_t i = 0; i < cluster->n_members; i++)
-        if (doctor_is_voter(&cluster->members[i]))
-            surplus += cluster->members[i].health < HEALTH_NO_SPACE ? 1 : -1;
-    return surplus > 0;
+    unsigned voters = 0, able_to_store = 0;
+    for (uint32_t i = 0; i < cluster->n_members; i++) {
+        if (!doctor_is_voter(&cluster->members[i]))
+            continue;
+        voters++;
+        if (cluster->members[i].health < HEALTH_NO_SPACE)
+            able_to_store++;
+    }
+    return able_to_store > voters / 2;
 }
 
 /* Reports a node that needs a snapshot to catch up, but has no space for it.  A snapshot is as

@@ -135,10 +135,12 @@ void doctor_check_split_alarms(struct report *report, const struct observed_clus
 {
     const struct observed_node *old = NULL, *new = NULL;
     bool sees_both = false;
-    for (uint32_t i = cluster->n_nodes; i-- > 0;) {
+    for (uint32_t i = 0; i < cluster->n_nodes; i++) {
         const struct observed_node *node = &cluster->nodes[i];
-        old = node->newer_cluster_at[0] != '\0' ? node : old;
-        new = node->other_cluster_at[0] != '\0' ? node : new;
+        if (old == NULL && node->newer_cluster_at[0] != '\0')
+            old = node;
+        if (new == NULL && node->other_cluster_at[0] != '\0')
+            new = node;
         sees_both |= node->responds && strcmp(node->cluster, cluster->id) != 0;
     }
     if (old != NULL)

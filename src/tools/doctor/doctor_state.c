@@ -72,7 +72,9 @@ static bool on_key(void *arg, const struct kv_item *item, struct key_lease lease
 {
     (void)lease;
     struct state_check *check = arg;
-    if (is_damaged && check->damaged_values++ < DAMAGE_SHOWN_MAX)
+    if (is_damaged)
+        check->damaged_values++;
+    if (is_damaged && check->damaged_values <= DAMAGE_SHOWN_MAX)
         report_row(check, "value of key", item->key, "does not match its checksum");
     return check->damaged_values < check->damaged_changes;
 }

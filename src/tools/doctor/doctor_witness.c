@@ -21,7 +21,8 @@ static unsigned count_role(const struct observed_cluster *cluster, const char *r
 {
     unsigned n = 0;
     for (uint32_t i = 0; i < cluster->n_members; i++)
-        n += strcmp(cluster->members[i].role, role) == 0;
+        if (strcmp(cluster->members[i].role, role) == 0)
+            n++;
     return n;
 }
 

@@ -47,8 +47,10 @@ static struct slice end_of(const Etcd__Permission *permission)
 static bool has_effect(const Etcd__Permission *permission)
 {
     struct slice start = start_of(permission), end = end_of(permission);
-    return (unsigned)permission->permtype <= ETCD__PERMISSION__TYPE__READWRITE && start.size > 0 &&
-           (end.size == 0 || slice_equal(end, slice_of("", 1)) || slice_compare(start, end) < 0);
+    bool has_known_type = (unsigned)permission->permtype <= ETCD__PERMISSION__TYPE__READWRITE;
+    bool has_keys =
+        end.size == 0 || slice_equal(end, slice_of("", 1)) || slice_compare(start, end) < 0;
+    return has_known_type && start.size > 0 && has_keys;
 }
 
 static Etcd__Permission *find_range(const Etcd__RoleResponse *role, const Etcd__Permission *like)
@@ -97,7 +99,9 @@ static bool read_users(struct etcd *etcd, struct accounts *out)
     out->users = ok ? memory_new_array(list->n_users, sizeof *out->users) : NULL;
     while (ok && out->n_users < list->n_users) {
         struct account_user *user = &out->users[out->n_users];
-        request.name = user->name = memory_strdup(list->users[out->n_users++]);
+        user->name = memory_strdup(list->users[out->n_users]);
+        out->n_users++;
+        request.name = user->name;
         user->granted =
             etcd_call(etcd, "Auth/UserGet", &request, &etcd__roles_response__descriptor);
         ok = user->granted != NULL;
@@ -115,7 +119,9 @@ static bool read_roles(struct etcd *etcd, struct accounts *out)
     out->roles = ok ? memory_new_array(list->n_roles, sizeof *out->roles) : NULL;
     while (ok && out->n_roles < list->n_roles) {
         struct account_role *role = &out->roles[out->n_roles];
-        request.role = role->name = memory_strdup(list->roles[out->n_roles++]);
+        role->name = memory_strdup(list->roles[out->n_roles]);
+        out->n_roles++;
+        request.role = role->name;
         role->granted = etcd_call(etcd, "Auth/RoleGet", &request, &etcd__role_response__descriptor);
         ok = role->granted != NULL;
         if (ok)
@@ -220,7 +226,8 @@ static bool has_all_roles(const Etcd__RolesResponse *user, const Etcd__RolesResp
     size_t found = 0;
     for (size_t i = 0; i < wanted->n_roles; i++)
         for (size_t j = 0; j < user->n_roles; j++)
-            found += strcmp(wanted->roles[i], user->roles[j]) == 0;
+            if (strcmp(wanted->roles[i], user->roles[j]) == 0)
+                found++;
     return found == wanted->n_roles;
 }
 

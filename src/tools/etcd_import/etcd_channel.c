@@ -70,11 +70,12 @@ static bool fail_io(struct channel *channel, struct channel_error *error)
         reject(text, "its certificate is not accepted: %s", X509_verify_cert_error_string(verdict));
     else if (reason != NULL)
         reject(text, "TLS: %s", reason);
+    else if (errno == 0)
+        reject(text, "the connection was closed");
+    else if (errno == EAGAIN || errno == EINPROGRESS)
+        reject(text, "it does not respond");
     else
-        reject(text, "%s",
-               errno == 0                                ? "the connection was closed"
-               : errno == EAGAIN || errno == EINPROGRESS ? "it does not respond"
-                                                         : strerror(errno));
+        reject(text, "%s", strerror(errno));
     ERR_clear_error();
     return fail(channel, error, text);
 }
@@ -105,7 +106,8 @@ static bool start_tls(struct channel *channel, struct channel_error *error)
     char host[sizeof channel->config->host];
     SSL_CTX *context = SSL_CTX_new(TLS_client_method());
     require_memory(context != NULL);
-    SSL *ssl = channel->ssl = load_files(context, channel->config) ? SSL_new(context) : NULL;
+    SSL *ssl = load_files(context, channel->config) ? SSL_new(context) : NULL;
+    channel->ssl = ssl;
     SSL_CTX_free(context);
     if (ssl == NULL) {
         ERR_clear_error();
@@ -120,9 +122,11 @@ static bool start_tls(struct channel *channel, struct channel_error *error)
     bool is_address = X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), host) == 1;
     ERR_clear_error();
     errno = 0;
-    return ((is_address || (SSL_set1_host(ssl, host) && SSL_set_tlsext_host_name(ssl, host))) &&
-            SSL_set_fd(ssl, channel->fd) == 1 && SSL_connect(ssl) == 1) ||
-           fail_io(channel, error);
+    bool checks_host =
+        is_address || (SSL_set1_host(ssl, host) && SSL_set_tlsext_host_name(ssl, host));
+    if (checks_host && SSL_set_fd(ssl, channel->fd) == 1 && SSL_connect(ssl) == 1)
+        return true;
+    return fail_io(channel, error);
 }
 
 /* ---- Exchanging HTTP/2 frames through nghttp2 */
@@ -136,9 +140,10 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
     (void)session, (void)frame, (void)flags;
     if (slice_equal(slice_of(name, name_size), slice_text("grpc-status")))
         status->code = slice_number(text, &code) && code < 100 ? (int)code : GRPC_INTERNAL;
-    if (slice_equal(slice_of(name, name_size), slice_text("grpc-message")))
-        status->text[percent_decode(text, false, (unsigned char *)status->text, &size) ? size : 0] =
-            '\0';
+    if (slice_equal(slice_of(name, name_size), slice_text("grpc-message"))) {
+        bool is_valid = percent_decode(text, false, (unsigned char *)status->text, &size);
+        status->text[is_valid ? size : 0] = '\0';
+    }
     return 0;
 }
 
@@ -192,8 +197,12 @@ static bool send_frames(struct channel *channel)
     struct kv_page all = { 0 };
     const uint8_t *frame;
     bool sent = true;
-    for (ssize_t size; (size = nghttp2_session_mem_send(channel->session, &frame)) > 0;)
+    for (;;) {
+        ssize_t size = nghttp2_session_mem_send(channel->session, &frame);
+        if (size <= 0)
+            break;
         kv_page_append(&all, slice_of(frame, (size_t)size));
+    }
     for (size_t at = 0; sent && at < all.size;) {
         errno = 0;
         ssize_t n = channel->ssl != NULL
@@ -229,9 +238,10 @@ static bool exchange(struct channel *channel, struct channel_error *error)
         return true;
     if (n <= 0 || !sent)
         return fail_io(channel, error);
-    return (nghttp2_session_mem_recv(channel->session, buf, (size_t)n) == n &&
-            (channel->stream == 0 || nghttp2_session_want_read(channel->session))) ||
-           fail(channel, error, "it does not speak gRPC");
+    bool is_parsed = nghttp2_session_mem_recv(channel->session, buf, (size_t)n) == n;
+    if (is_parsed && (channel->stream == 0 || nghttp2_session_want_read(channel->session)))
+        return true;
+    return fail(channel, error, "it does not speak gRPC");
 }
 
 /* ---- Making calls */
@@ -268,9 +278,12 @@ bool channel_call(struct channel *channel, const char *method, struct slice requ
     big_endian_put(prefix + 1, request.size, 4);
     kv_page_append(&channel->out, slice_of(prefix, sizeof prefix));
     kv_page_append(&channel->out, request);
-    channel->stream = nghttp2_submit_request(
-        channel->session, NULL, headers, sizeof headers / sizeof *headers - (config->token == NULL),
-        &(nghttp2_data_provider){ .read_callback = read_request }, NULL);
+    size_t n_headers = sizeof headers / sizeof *headers;
+    if (config->token == NULL)
+        n_headers--; /* Leave out the last header, "token". */
+    channel->stream =
+        nghttp2_submit_request(channel->session, NULL, headers, n_headers,
+                               &(nghttp2_data_provider){ .read_callback = read_request }, NULL);
     if (channel->stream < 0)
         return fail(channel, error, "the connection takes no more calls");
     send_frames(channel); /* If sending fails, the next channel_receive reports the error. */

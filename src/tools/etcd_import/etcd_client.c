@@ -23,6 +23,9 @@ enum {
     SCAN_BYTES = 3 * 1024 * 1024,
     PAGE_KEYS_FIRST = 100,
     PAGE_KEYS = 20 * 1000,
+    /* A page may have at most this many times the keys of the previous page, because a few small
+     * values say little about the size of the next ones. */
+    PAGE_GROWTH_MAX = 4,
 };
 
 static uint8_t zero_byte[1];
@@ -31,17 +34,31 @@ static const ProtobufCBinaryData ALL_KEYS = { 1, zero_byte };
 
 static bool parse_endpoint(struct channel_config *config, const char *endpoint)
 {
-    const char *host = strstr(endpoint, "://");
-    if (host != NULL && strncmp(endpoint, "http://", 7) != 0 &&
-        strncmp(endpoint, "https://", 8) != 0)
+    const char *host = endpoint;
+    if (strncmp(endpoint, "http://", strlen("http://")) == 0) {
+        config->tls = false;
+        host += strlen("http://");
+    } else if (strncmp(endpoint, "https://", strlen("https://")) == 0) {
+        config->tls = true;
+        host += strlen("https://");
+    } else if (strstr(endpoint, "://") == NULL) {
+        config->tls = config->cacert != NULL || config->cert != NULL;
+    } else {
         return false;
-    config->tls =
-        host != NULL ? endpoint[4] == 's' : config->cacert != NULL || config->cert != NULL;
-    host = host != NULL ? host + 3 : endpoint;
+    }
+
     bool is_bracketed = host[0] == '[';
-    size_t size = strcspn(host += is_bracketed, is_bracketed ? "]" : ":/,");
-    const char *rest = host + size + (is_bracketed && host[size] == ']');
-    size_t digits = rest[0] == ':' ? strspn(++rest, "0123456789") : 0;
+    if (is_bracketed)
+        host++;
+    size_t size = strcspn(host, is_bracketed ? "]" : ":/,");
+    const char *rest = host + size;
+    if (is_bracketed && rest[0] == ']')
+        rest++;
+    size_t digits = 0;
+    if (rest[0] == ':') {
+        rest++;
+        digits = strspn(rest, "0123456789");
+    }
     if (size == 0 || size >= sizeof config->host || digits >= sizeof config->port)
         return false;
     struct slice port = digits > 0 ? slice_of(rest, digits) : slice_text("2379");
@@ -159,11 +176,12 @@ bool etcd_should_retry(struct etcd *etcd, uint64_t *since_ms)
     bool is_logged_out =
         etcd->user != NULL && etcd->config.token != NULL &&
         (error->code == GRPC_UNAUTHENTICATED || etcd_failed_with(etcd, "auth store"));
+    bool is_temporary = is_logged_out || error->code == GRPC_UNAVAILABLE ||
+                        error->code == GRPC_CANCELLED || error->code == GRPC_DEADLINE_EXCEEDED ||
+                        etcd_failed_with(etcd, "too many requests");
     if (is_first)
         *since_ms = clock_monotonic_ms();
-    if (clock_monotonic_ms() - *since_ms >= etcd->retry_ms ||
-        !(is_logged_out || error->code == GRPC_UNAVAILABLE || error->code == GRPC_CANCELLED ||
-          error->code == GRPC_DEADLINE_EXCEEDED || etcd_failed_with(etcd, "too many requests")))
+    if (!is_temporary || clock_monotonic_ms() - *since_ms >= etcd->retry_ms)
         return false;
     if (is_logged_out) {
         free(etcd->config.token);
@@ -222,7 +240,7 @@ static void try_login(struct etcd *etcd, char *name)
 
 /* Tries a login at `url` on a new connection, without our token, and with the client certificate
  * `cert` unless that is NULL.  The outcome is left in etcd->error. */
-static void try_as_stranger(struct etcd *etcd, const char *url, const char *cert)
+static void probe_anonymously(struct etcd *etcd, const char *url, const char *cert)
 {
     struct etcd anonymous = {
         .config = { .cacert = etcd->config.cacert, .cert = cert, .key = etcd->config.key }
@@ -239,11 +257,11 @@ static void try_as_stranger(struct etcd *etcd, const char *url, const char *cert
 
 bool etcd_protection(struct etcd *etcd, const char *url, struct protection *out)
 {
-    try_as_stranger(etcd, url, NULL);
+    probe_anonymously(etcd, url, NULL);
     out->certificate =
         etcd->error.is_local && etcd->error.code == GRPC_UNAVAILABLE && etcd->config.cert != NULL;
     if (out->certificate)
-        try_as_stranger(etcd, url, etcd->config.cert);
+        probe_anonymously(etcd, url, etcd->config.cert);
     out->user = etcd_failed_with(etcd, "authentication failed");
     return out->user || etcd_failed_with(etcd, "authentication is not enabled");
 }
@@ -338,10 +356,14 @@ const Etcd__RangeResponse *etcd_next_page(struct etcd *etcd, struct etcd_scan *s
     uint64_t bytes = 0;
     etcd_free(scan->page);
     scan->limit = scan->limit > 0 ? scan->limit : PAGE_KEYS_FIRST;
-    const Etcd__RangeResponse *page = scan->page = read_page(etcd, scan);
-    if (page == NULL ||
-        ((!has_revision(page->header) || (page->more && page->n_kvs == 0)) && !fail_invalid(etcd)))
+    scan->page = read_page(etcd, scan);
+    const Etcd__RangeResponse *page = scan->page;
+    if (page == NULL)
         return NULL;
+    if (!has_revision(page->header) || (page->more && page->n_kvs == 0)) {
+        fail_invalid(etcd);
+        return NULL;
+    }
     for (size_t i = 0; i < page->n_kvs; i++)
         bytes += page->kvs[i]->key.len + page->kvs[i]->value.len;
     scan->keys += page->n_kvs;
@@ -350,11 +372,14 @@ const Etcd__RangeResponse *etcd_next_page(struct etcd *etcd, struct etcd_scan *s
     scan->ended = !page->more;
     if (scan->ended)
         return page;
+    /* The next page starts at the smallest key after the last one: that key plus a zero byte. */
     struct slice last = etcd_item(page->kvs[page->n_kvs - 1]).key;
     blob_unref(scan->from);
     scan->from = blob_new(last.size + 1);
     *(char *)slice_copy(scan->from->data, last) = '\0';
-    scan->limit = MAX(1, MIN(MIN(4 * scan->limit, PAGE_KEYS), page->n_kvs * SCAN_BYTES / ++bytes));
+    uint64_t keys_that_fit = page->n_kvs * SCAN_BYTES / (bytes + 1);
+    uint64_t grown_limit = MIN(PAGE_GROWTH_MAX * scan->limit, PAGE_KEYS);
+    scan->limit = MAX(1, MIN(grown_limit, keys_that_fit));
     return page;
 }
 
@@ -419,7 +444,8 @@ bool etcd_granted_ttl(struct etcd *etcd, uint64_t id, uint64_t *ttl_ms)
         etcd_call(etcd, "Lease/LeaseTimeToLive", &request, &etcd__lease_response__descriptor);
     if (response == NULL)
         return false;
-    *ttl_ms = 1000 * MIN((uint64_t)MAX(0, response->grantedttl), LEASE_TTL_MAX_MS / 1000);
+    uint64_t granted_s = (uint64_t)MAX(0, response->grantedttl);
+    *ttl_ms = 1000 * MIN(granted_s, LEASE_TTL_MAX_MS / 1000);
     etcd_free(response);
     return true;
 }

@@ -54,10 +54,12 @@ static void advise_authentication(const struct etcd *to)
     print_command(stderr, "etcdctl", to, " user add root\n");
     print_command(stderr, "etcdctl", to, " user grant-role root root\n");
     print_command(stderr, "etcdctl", to, " auth enable\n");
-    fprintf(stderr, "Then run this command again%s.\n",
-            needs_token ? " with --token-file=import.token, and delete that token after the move"
-            : to->db == NULL ? " with --etcd-user=root and --etcd-password-file"
-                             : "");
+    const char *new_flags = "";
+    if (needs_token)
+        new_flags = " with --token-file=import.token, and delete that token after the move";
+    else if (to->db == NULL)
+        new_flags = " with --etcd-user=root and --etcd-password-file";
+    fprintf(stderr, "Then run this command again%s.\n", new_flags);
 }
 
 /* Refuses the destination's member at `url` if its protection (`found`) is weaker than the source's
@@ -159,7 +161,8 @@ static void list_existing_users(const struct move *move, bool in_source, const c
         const char *name = move->existing.users[i].name;
         if ((accounts_find_user(&move->source, name) != NULL) != in_source)
             continue;
-        fputs(n++ == 0 ? title : ", ", stdout);
+        fputs(n == 0 ? title : ", ", stdout);
+        n++;
         text_quote(stdout, slice_text(name), IMPORT_SHOWN_MAX);
     }
     if (n > 0)
@@ -195,12 +198,14 @@ static void print_user_command(const struct etcd *to, bool needs_login, const ch
 void import_advise_passwords(const struct move *move)
 {
     struct protection found = { 0 };
-    for (size_t i = 0, n = 0; i < move->source.n_users; i++) {
+    bool has_printed_title = false;
+    for (size_t i = 0; i < move->source.n_users; i++) {
         char *name = move->source.users[i].name;
         if (accounts_find_user(&move->existing, name) != NULL ||
             (move->from->db == NULL && !etcd_user_has_password(move->from, name)))
             continue;
-        if (n++ == 0) {
+        if (!has_printed_title) {
+            has_printed_title = true;
             etcd_protection(move->to, move->to->url, &found);
             printf("these users need a new password%s:\n",
                    move->has_added_users ? ""

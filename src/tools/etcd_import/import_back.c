@@ -21,6 +21,10 @@
 /* One transaction must stay within etcd's default --max-txn-ops and --max-request-bytes. */
 enum { TXN_OPS = 128, TXN_BYTES = 1024 * 1024 };
 
+/* The advice for preparing etcd adds this to the cluster's revision, so that etcd is still ahead if
+ * the cluster accepts more writes before the next attempt. */
+enum { REVISION_MARGIN = 1000 * 1000 };
+
 struct way_back {
     struct etcd *cluster, *etcd;
     uint64_t keys;
@@ -56,8 +60,8 @@ static int put_group(struct way_back *back, Etcd__KeyValue *const *kvs, size_t n
     bool exists = true;
     txn.success = list;
     for (size_t i = 0; i < n; i++) {
-        bool is_other = kvs[i]->lease != 0 && (i == 0 || kvs[i]->lease != kvs[i - 1]->lease);
-        int status = is_other ? grant(back, (uint64_t)kvs[i]->lease, &exists) : COMMAND_OK;
+        bool has_new_lease = kvs[i]->lease != 0 && (i == 0 || kvs[i]->lease != kvs[i - 1]->lease);
+        int status = has_new_lease ? grant(back, (uint64_t)kvs[i]->lease, &exists) : COMMAND_OK;
         if (status != COMMAND_OK)
             return status;
         if (kvs[i]->lease != 0 && !exists)
@@ -80,9 +84,11 @@ static int put_group(struct way_back *back, Etcd__KeyValue *const *kvs, size_t n
 static size_t group_size(Etcd__KeyValue *const *kvs, size_t left)
 {
     size_t n = 0;
-    for (size_t bytes = 0; n < left && n < TXN_OPS; n++)
-        if ((bytes += kvs[n]->key.len + kvs[n]->value.len) > TXN_BYTES && n > 0)
+    for (size_t bytes = 0; n < left && n < TXN_OPS; n++) {
+        bytes += kvs[n]->key.len + kvs[n]->value.len;
+        if (bytes > TXN_BYTES && n > 0)
             break;
+    }
     return n;
 }
 
@@ -128,7 +134,7 @@ static int check_etcd(struct etcd *etcd, uint64_t revision)
                 "holdfast: etcd must have no keys, and a revision of at least %" PRIu64
                 "; restore the snapshot of an empty etcd with: etcdutl snapshot restore FILE "
                 "--bump-revision=%" PRIu64 " --mark-compacted\n",
-                revision, revision + 1000000);
+                revision, revision + REVISION_MARGIN);
     return IMPORT_REFUSED;
 }
 

@@ -37,7 +37,9 @@ enum {
     POLL_US = 250 * 1000,
     /* The import finishes only after etcd has had no put for at least this long. */
     QUIET_MIN_MS = 1000,
-    COPIES_MAX = 3,
+    QUIET_POLL_US = 25 * 1000,
+    /* Without --follow, the copy starts over at most this often because etcd has compacted. */
+    RESTARTS_MAX = 3,
 };
 
 struct batch {
@@ -85,7 +87,8 @@ static int load(struct copy *copy, const struct kv_item *change)
     int status = can_hold(&copy->batch, 1, size) ? COMMAND_OK : send_batch(copy, IMPORT_LOAD);
     kv_page_add(&copy->batch.items, change);
     copy->batch.n++;
-    copy->latest = change->revision > copy->latest ? change->revision : copy->latest;
+    if (change->revision > copy->latest)
+        copy->latest = change->revision;
     return status;
 }
 
@@ -109,7 +112,8 @@ static int end_revision(struct copy *copy)
 {
     int status = COMMAND_OK;
     copy->in_revision = false;
-    if (++copy->position <= copy->exact_at)
+    copy->position++;
+    if (copy->position <= copy->exact_at)
         return copy->position == copy->exact_at ? end_loading(copy) : COMMAND_OK;
     if (!can_hold(&copy->batch, copy->partial.n, copy->partial.items.size))
         status = send_batch(copy, IMPORT_APPEND);
@@ -151,7 +155,8 @@ static int on_event(struct copy *copy, const Etcd__Event *event)
     if (change.revision != copy->position + 1)
         return IMPORT_HISTORY_LOST;
     copy->in_revision = true;
-    copy->puts += is_put;
+    if (is_put)
+        copy->puts++;
     if (is_put)
         return import_item_fits(&change) ? add_change(copy, &change) : import_refuse_data();
     change = (struct kv_item){ .key = change.key, .revision = change.revision };
@@ -170,13 +175,13 @@ static bool open_watch(struct copy *copy)
 static int read_changes(struct copy *copy, uint64_t revision)
 {
     int status = COMMAND_OK;
-    for (uint64_t failing_ms = 0; status == COMMAND_OK && copy->position < revision;) {
+    for (uint64_t failing_since_ms = 0; status == COMMAND_OK && copy->position < revision;) {
         Etcd__WatchResponse *response = etcd_next_changes(copy->etcd);
         if (response == NULL) {
             do {
                 if (etcd_is_compacted(copy->etcd))
                     return IMPORT_HISTORY_LOST;
-                if (!etcd_should_retry(copy->etcd, &failing_ms))
+                if (!etcd_should_retry(copy->etcd, &failing_since_ms))
                     return import_fail_etcd(copy->etcd);
             } while (!open_watch(copy));
             continue;
@@ -186,7 +191,8 @@ static int read_changes(struct copy *copy, uint64_t revision)
         if (status == COMMAND_OK && copy->in_revision && response->n_events > 0 &&
             !response->fragment)
             status = end_revision(copy);
-        failing_ms = response->n_events > 0 ? 0 : failing_ms;
+        if (response->n_events > 0)
+            failing_since_ms = 0;
         etcd_free(response);
     }
     return status;
@@ -260,8 +266,10 @@ static int follow(struct copy *copy)
     while (status == COMMAND_OK) {
         usleep(POLL_US);
         status = catch_up(copy);
-        if (status == COMMAND_OK && copy->position != shown && import_is_progress_due())
-            fprintf(stderr, "at revision %" PRIu64 "\n", shown = copy->position);
+        if (status == COMMAND_OK && copy->position != shown && import_is_progress_due()) {
+            shown = copy->position;
+            fprintf(stderr, "at revision %" PRIu64 "\n", shown);
+        }
     }
     return status;
 }
@@ -274,10 +282,12 @@ static int copy_leases(struct copy *copy, const struct lease_ids *ids, uint64_t 
         struct lease_info lease = { .id = ids->at[i] };
         if (!etcd_granted_ttl(copy->etcd, lease.id, &lease.ttl_ms))
             return import_fail_etcd(copy->etcd);
-        if (lease.ttl_ms > 0)
+        if (lease.ttl_ms > 0) {
             import_add_lease(&copy->batch.items, &lease);
-        *n += lease.ttl_ms > 0;
-        if (++copy->batch.n == IMPORT_ITEMS_MAX || i + 1 == ids->n)
+            *n += 1;
+        }
+        copy->batch.n++;
+        if (copy->batch.n == IMPORT_ITEMS_MAX || i + 1 == ids->n)
             status = send_batch(copy, IMPORT_SET_LEASES);
     }
     return status;
@@ -309,7 +319,7 @@ static int compare(struct copy *copy, struct survey *survey)
 static int check_quiet(struct copy *copy, uint64_t since_ms)
 {
     while (clock_monotonic_ms() - since_ms < QUIET_MIN_MS)
-        usleep(POLL_US / 10);
+        usleep(QUIET_POLL_US);
     int status = catch_up(copy);
     if (status != COMMAND_OK || copy->puts == 0)
         return status;
@@ -356,7 +366,9 @@ static int run_once(struct copy *copy, bool resumes, bool follows)
     } else {
         status = load_all(copy);
     }
-    return status != COMMAND_OK ? status : follows ? follow(copy) : cut_over(copy);
+    if (status != COMMAND_OK)
+        return status;
+    return follows ? follow(copy) : cut_over(copy);
 }
 
 int import_run(struct move *move, struct target *target, bool follows)
@@ -374,8 +386,8 @@ int import_run(struct move *move, struct target *target, bool follows)
         status = target_begin(target, etcd->cluster, revision);
     if (status == COMMAND_OK)
         status = run_once(&copy, target->is_exact, follows);
-    for (int copies = 0; status == IMPORT_HISTORY_LOST && (follows || copies < COPIES_MAX);
-         copies++) {
+    for (int restarts = 0; status == IMPORT_HISTORY_LOST && (follows || restarts < RESTARTS_MAX);
+         restarts++) {
         fputs("etcd has compacted changes that were not copied yet; starting over\n", stderr);
         status = run_once(&copy, false, follows);
     }

@@ -81,8 +81,10 @@ int import_refuse_data(void)
  * live. */
 bool import_survey(struct etcd *etcd, struct survey *out)
 {
-    for (const Etcd__RangeResponse *page;
-         !out->scan.ended && (page = etcd_next_page(etcd, &out->scan)) != NULL;) {
+    while (!out->scan.ended) {
+        const Etcd__RangeResponse *page = etcd_next_page(etcd, &out->scan);
+        if (page == NULL)
+            break;
         for (size_t i = 0; i < page->n_kvs; i++) {
             const struct kv_item item = etcd_item(page->kvs[i]);
             out->digest += import_digest(&item, checksum(0, item.value));

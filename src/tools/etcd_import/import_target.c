@@ -53,10 +53,9 @@ static int report(const struct holdfast_result *result)
         return IMPORT_TAKEN_OVER;
     fprintf(stderr, "holdfast: %s%s%s\n", result->message, result->hint[0] != '\0' ? "; " : "",
             result->hint);
-    return result->error == HOLDFAST_CONDITION_FAILED || result->error == HOLDFAST_CONFLICT ||
-                   result->error == HOLDFAST_TOO_LARGE
-               ? IMPORT_REFUSED
-               : COMMAND_NO_CLUSTER;
+    bool is_refusal = result->error == HOLDFAST_CONDITION_FAILED ||
+                      result->error == HOLDFAST_CONFLICT || result->error == HOLDFAST_TOO_LARGE;
+    return is_refusal ? IMPORT_REFUSED : COMMAND_NO_CLUSTER;
 }
 
 static int submit(struct target *target, const struct import_step *step, uint32_t timeout_ms)
@@ -67,8 +66,10 @@ static int submit(struct target *target, const struct import_step *step, uint32_
     struct holdfast_result *result = post(target, blob_slice(command), timeout_ms);
     int status =
         result->error == HOLDFAST_OK ? read_response(target, result->json) : report(result);
-    if (result->error == HOLDFAST_OK || result->outcome == HOLDFAST_UNKNOWN)
-        target->session = step->action == IMPORT_FINISH && status == COMMAND_OK ? 0 : step->session;
+    bool may_be_applied = result->error == HOLDFAST_OK || result->outcome == HOLDFAST_UNKNOWN;
+    bool has_finished = step->action == IMPORT_FINISH && status == COMMAND_OK;
+    if (may_be_applied)
+        target->session = has_finished ? 0 : step->session;
     holdfast_result_free(result);
     blob_unref(command);
     return status;

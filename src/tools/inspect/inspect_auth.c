@@ -167,12 +167,25 @@ void inspect_write_auth(FILE *out, struct json *json, const struct command *comm
     struct auth_token token;
     struct auth_edit edit;
 
-    if (command->type == COMMAND_SET_ROLE && role_decode(command->subject, &role))
-        json != NULL ? write_role_json(json, &role) : write_role(out, &role);
-    else if (command->type == COMMAND_SET_TOKEN && token_decode(command->subject, &token))
-        json != NULL ? write_token_json(json, &token) : write_token(out, &token);
-    else if (command->type == COMMAND_EDIT_AUTH && edit_decode(command->subject, &edit))
-        json != NULL ? write_edit_json(json, &edit) : write_edit(out, &edit);
-    else if (command->type == COMMAND_SET_LEASE || command->type == COMMAND_END_LEASE)
-        json != NULL ? write_lease_json(json, &command->lease) : write_lease(out, &command->lease);
+    if (command->type == COMMAND_SET_ROLE && role_decode(command->subject, &role)) {
+        if (json != NULL)
+            write_role_json(json, &role);
+        else
+            write_role(out, &role);
+    } else if (command->type == COMMAND_SET_TOKEN && token_decode(command->subject, &token)) {
+        if (json != NULL)
+            write_token_json(json, &token);
+        else
+            write_token(out, &token);
+    } else if (command->type == COMMAND_EDIT_AUTH && edit_decode(command->subject, &edit)) {
+        if (json != NULL)
+            write_edit_json(json, &edit);
+        else
+            write_edit(out, &edit);
+    } else if (command->type == COMMAND_SET_LEASE || command->type == COMMAND_END_LEASE) {
+        if (json != NULL)
+            write_lease_json(json, &command->lease);
+        else
+            write_lease(out, &command->lease);
+    }
 }

@@ -95,7 +95,8 @@ static bool show_key(void *arg, const struct kv_item *item, struct key_lease lea
             write_item(out, item);
     }
     end_line(walk);
-    walk->inspect->damaged += is_damaged;
+    if (is_damaged)
+        walk->inspect->damaged++;
     return wants_more(walk);
 }
 
@@ -224,7 +225,7 @@ static enum err show_leases(void *arg, struct statemachine *sm, bool *done)
     return err;
 }
 
-static void print_view(void *arg)
+static void print_buffered(void *arg)
 {
     const struct keys_walk *walk = arg;
     inspect_print(walk->inspect);
@@ -233,7 +234,7 @@ static void print_view(void *arg)
 enum err inspect_walk_keys(struct inspect *inspect, struct readonly *readonly)
 {
     struct keys_walk keys = { .inspect = inspect, .at = { .revision = 1 } };
-    struct walk walk = { .readonly = readonly, .arg = &keys, .after_view = print_view };
+    struct walk walk = { .readonly = readonly, .arg = &keys, .after_txn = print_buffered };
     if (inspect->prefix.size > KEY_SIZE_MAX)
         return OK; /* No key can have such a long prefix. */
     if (inspect->table == INSPECT_KV)

@@ -57,7 +57,10 @@ static const char *const relations[] = {
 static void write_keys(FILE *out, const struct kv_op *op)
 {
     text_quote(out, op->key, PREVIEW_MAX);
-    fputs(op->scope == SCOPE_RANGE ? ".." : op->to.size > 0 ? " to " : "", out);
+    if (op->scope == SCOPE_RANGE)
+        fputs("..", out);
+    else if (op->to.size > 0)
+        fputs(" to ", out);
     if (op->end.size > 0)
         text_quote(out, op->end, PREVIEW_MAX);
 }
@@ -103,11 +106,12 @@ static void write_op(FILE *out, const struct kv_op *op)
         fprintf(out, " %s revision %" PRIu64, op->type == KV_REVERT ? "to" : "at", op->as_of);
     if (op->type == KV_REVERT && op->revision != 0)
         fprintf(out, " if unchanged since revision %" PRIu64, op->revision);
-    if (op->keep_value || op->keep_lease)
-        fprintf(out, " keeping its %s",
-                !op->keep_lease  ? "value"
-                : op->keep_value ? "value and lease"
-                                 : "lease");
+    if (op->keep_value && op->keep_lease)
+        fputs(" keeping its value and lease", out);
+    else if (op->keep_value)
+        fputs(" keeping its value", out);
+    else if (op->keep_lease)
+        fputs(" keeping its lease", out);
     if (op->lease != 0)
         fprintf(out, " with lease %016" PRIx64, op->lease);
     if (op->ttl_ms != 0)
@@ -176,10 +180,11 @@ static void write_op_json(struct json *json, const struct kv_op *op)
 
 static const char *role_of(const struct raft_member *member)
 {
-    return member->leaving   ? "leaving"
-           : !member->voter  ? "learner"
-           : member->witness ? "witness"
-                             : "voter";
+    if (member->leaving)
+        return "leaving";
+    if (!member->voter)
+        return "learner";
+    return member->witness ? "witness" : "voter";
 }
 
 static void write_configuration(FILE *out, const struct configuration *c)
@@ -219,26 +224,44 @@ static void write_configuration_json(struct json *json, const struct configurati
 /* ---- Decoding and formatting a whole log entry */
 
 struct decoded {
-    enum { NOOP, PROGRAM, ANNOUNCE, OTHER, CONFIGURATION, NO_COMMAND, DAMAGED } kind;
+    enum { NOOP, PROGRAM, ANNOUNCE, OTHER, CONFIGURATION, UNKNOWN, DAMAGED } kind;
     struct command command;
     struct configuration configuration;
 };
 
+static const char *other_command_name(const struct command *command)
+{
+    switch (command->type) {
+    case COMMAND_SET_LEASE:
+    case COMMAND_END_LEASE:
+    case COMMAND_RENEW_LEASE:
+    case COMMAND_LEASE_TIME:
+        return "lease";
+    case COMMAND_BACKUP_VERIFIED:
+        return "backup";
+    case COMMAND_IMPORT:
+        return "import";
+    case COMMAND_LIMITS:
+        return "limits";
+    case COMMAND_COMPACT:
+        return "compact";
+    case COMMAND_TIME:
+        return "time";
+    case COMMAND_JUMP:
+        return "jump";
+    default:
+        return "auth";
+    }
+}
+
 static const char *kind_name(const struct decoded *decoded)
 {
-    static const char *const kinds[] = { "noop",    "program", "announce", "auth",
-                                         "members", "unknown", "damaged" };
-    unsigned type = decoded->kind == OTHER ? decoded->command.type : 0;
-    if (type == COMMAND_SET_LEASE || type == COMMAND_END_LEASE || type == COMMAND_RENEW_LEASE ||
-        type == COMMAND_LEASE_TIME)
-        return "lease";
-    return type == COMMAND_BACKUP_VERIFIED ? "backup"
-           : type == COMMAND_IMPORT        ? "import"
-           : type == COMMAND_LIMITS        ? "limits"
-           : type == COMMAND_COMPACT       ? "compact"
-           : type == COMMAND_TIME          ? "time"
-           : type == COMMAND_JUMP          ? "jump"
-                                           : kinds[decoded->kind];
+    static const char *const names[] = {
+        [NOOP] = "noop",         [PROGRAM] = "program",
+        [ANNOUNCE] = "announce", [CONFIGURATION] = "members",
+        [UNKNOWN] = "unknown",   [DAMAGED] = "damaged",
+    };
+    return decoded->kind == OTHER ? other_command_name(&decoded->command) : names[decoded->kind];
 }
 
 static void decode(const struct readonly_entry *entry, struct kv_op *ops, struct decoded *out)
@@ -247,22 +270,24 @@ static void decode(const struct readonly_entry *entry, struct kv_op *ops, struct
     if (entry->err != OK) {
         out->kind = DAMAGED;
     } else if (!record_type_is_known(record)) {
-        out->kind = NO_COMMAND;
+        out->kind = UNKNOWN;
     } else if (record->kind == RAFT_NOOP) {
         out->kind = NOOP;
     } else if (record->kind == RAFT_MEMBERS) {
         enum err err = configuration_decode(record->payload, &out->configuration);
-        out->kind = err == OK ? CONFIGURATION : NO_COMMAND;
+        out->kind = err == OK ? CONFIGURATION : UNKNOWN;
+    } else if (command_decode(record->payload, ops, &out->command) != OK) {
+        out->kind = UNKNOWN;
+    } else if (out->command.type == COMMAND_PROGRAM) {
+        out->kind = PROGRAM;
+    } else if (out->command.type == COMMAND_ANNOUNCE) {
+        out->kind = ANNOUNCE;
     } else {
-        enum err err = command_decode(record->payload, ops, &out->command);
-        out->kind = err != OK                               ? NO_COMMAND
-                    : out->command.type == COMMAND_PROGRAM  ? PROGRAM
-                    : out->command.type == COMMAND_ANNOUNCE ? ANNOUNCE
-                                                            : OTHER;
+        out->kind = OTHER;
     }
 }
 
-static void write_auth(FILE *out, const struct command *command)
+static void write_other_command(FILE *out, const struct command *command)
 {
     switch (command->type) {
     case COMMAND_SET_ROLE:
@@ -306,7 +331,7 @@ static void write_auth(FILE *out, const struct command *command)
     }
 }
 
-static void write_auth_json(struct json *json, const struct command *command)
+static void write_other_command_json(struct json *json, const struct command *command)
 {
     if (command->type == COMMAND_COMPACT)
         json_u64(json, "compact", command->revision);
@@ -361,12 +386,12 @@ static void write_description(FILE *out, const struct decoded *decoded)
                 (const char *)command->member.http_addr.data);
         break;
     case OTHER:
-        write_auth(out, command);
+        write_other_command(out, command);
         break;
     case CONFIGURATION:
         write_configuration(out, &decoded->configuration);
         break;
-    case NO_COMMAND:
+    case UNKNOWN:
         fputs("a command unknown to this version; it changes nothing", out);
         break;
     case DAMAGED:
@@ -407,7 +432,7 @@ static void write_json(FILE *out, const struct readonly_entry *entry, const stru
     } else if (decoded->kind == ANNOUNCE) {
         inspect_write_member_json(&json, &command->member);
     } else if (decoded->kind == OTHER) {
-        write_auth_json(&json, &decoded->command);
+        write_other_command_json(&json, &decoded->command);
     } else if (decoded->kind == CONFIGURATION) {
         write_configuration_json(&json, &decoded->configuration);
     }
@@ -462,9 +487,11 @@ static bool on_entry(void *arg, const struct readonly_entry *entry, raft_index e
                       entry->index > inspect->to ? inspect->to : entry->index - 1);
     if (entry->index > inspect->to)
         return false;
-    inspect->damaged += entry->err != OK;
+    if (entry->err != OK)
+        inspect->damaged++;
     inspect_write_entry(inspect->out, inspect->json, entry, inspect->ops);
-    return ++inspect->shown < inspect->limit && entry->index < inspect->to;
+    inspect->shown++;
+    return inspect->shown < inspect->limit && entry->index < inspect->to;
 }
 
 /* Checks --first and --last against the log, and lowers inspect->to to the log's last entry.
@@ -502,7 +529,7 @@ int inspect_log(struct inspect *inspect)
     struct readonly *readonly = inspect_open(inspect, READONLY_LOG, &status);
     if (readonly == NULL)
         return status;
-    struct walk walk = { .readonly = readonly, .arg = inspect, .after_view = inspect_print };
+    struct walk walk = { .readonly = readonly, .arg = inspect, .after_txn = inspect_print };
     enum err err = readonly_begin(readonly);
     bool any = err == OK && find_range(inspect, readonly, &status);
     readonly_end(readonly);

@@ -130,8 +130,10 @@ static int show(struct inspect *inspect, enum readonly_env which)
     facts.count = facts.last > 0 ? facts.last - facts.first + 1 : 0;
     if (err == OK && which == READONLY_STATE)
         readonly_number(readonly, "keys", &facts.keys);
-    if (err == OK)
-        err = (inspect->json ? write_json : write_text)(readonly, which, &print, &facts);
+    if (err == OK && inspect->json)
+        err = write_json(readonly, which, &print, &facts);
+    else if (err == OK)
+        err = write_text(readonly, which, &print, &facts);
     char message[STORAGE_MESSAGE_MAX];
     bool is_damaged = err == OK && readonly_verify_meta(readonly, message) != OK;
     status = inspect_close(inspect, readonly, name_of(which), err == OK ? damage : err, status);

@@ -188,9 +188,11 @@ static bool on_item(void *arg, const struct readonly_item *item)
 {
     struct inspect *inspect = arg;
     struct command command;
-    inspect->damaged += !decode(item, &command);
+    if (!decode(item, &command))
+        inspect->damaged++;
     inspect_write_item(inspect->out, inspect->json, item);
-    return ++inspect->shown < inspect->limit;
+    inspect->shown++;
+    return inspect->shown < inspect->limit;
 }
 
 int inspect_state(struct inspect *inspect)
@@ -199,7 +201,7 @@ int inspect_state(struct inspect *inspect)
     struct readonly *readonly = inspect_open(inspect, READONLY_STATE, &status);
     if (readonly == NULL)
         return status;
-    struct walk walk = { .readonly = readonly, .arg = inspect, .after_view = inspect_print };
+    struct walk walk = { .readonly = readonly, .arg = inspect, .after_txn = inspect_print };
     enum err err = inspect->table < INSPECT_MEMBERS
                        ? inspect_walk_keys(inspect, readonly)
                        : walk_state(&walk, stored_in[inspect->table], inspect->prefix, on_item);
