@@ -16,7 +16,7 @@
 enum { KEY_BYTES = 32, KEY_LINE_MAX = 64, KEY_FILE_MAX = 4096 };
 
 static const struct flag flags[] = {
-    { "add", NULL, "put the new key before the one in FILE, which is accepted until it is removed",
+    { "add", NULL, "add a new key to FILE; nodes accept the old key too, until you remove it",
       flag_true, .at = 0 },
     { .name = NULL },
 };

@@ -20,11 +20,12 @@
 static const struct flag own_flags[] = {
     { "at", "WHEN", "restore an earlier revision or time (default: the latest)", flag_when, AT(at),
       .groups = OPTION_RESTORE },
-    { "min-revision", "N", "continue at this revision or above, even with a wrong clock",
-      flag_count, AT(min_revision), .min = 1, .max = JUMP_REVISION_MAX,
+    { "min-revision", "N",
+      "start the new cluster at this revision or above; needed if the clock is wrong", flag_count,
+      AT(min_revision), .min = 1, .max = JUMP_REVISION_MAX,
       .groups = OPTION_RESTORE | OPTION_RECOVER },
-    { "from-cluster", "ID", "change the node only if it is still in this cluster", flag_text,
-      AT(from_cluster), .groups = OPTION_RECOVER },
+    { "from-cluster", "ID", "do nothing unless the node still belongs to the cluster with this id",
+      flag_text, AT(from_cluster), .groups = OPTION_RECOVER },
     { "yes", NULL, "do not ask for confirmation", flag_true, AT(yes), .groups = OPTION_RECOVER },
     { .name = NULL },
 };

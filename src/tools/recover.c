@@ -210,11 +210,12 @@ int recover_command(int argc, char **argv)
 {
     static const struct usage usage = {
         .arguments = "",
-        .summary = "turns a stopped node into a new cluster of one, after the majority is lost for "
-                   "good,\nor if its damaged files are the only copy of the data\n\n"
-                   "Use the flags of the node; --data-dir and --id identify it.  The command "
-                   "prints what may\n"
-                   "be lost, and asks for confirmation.  See holdfast(1).",
+        .summary =
+            "turns a stopped node into a new cluster with one member\n\n"
+            "Use it if a majority of the members is lost for good, or if the node's damaged\n"
+            "files are the only copy of the data.  Give the flags with which the node was\n"
+            "started; --data-dir and --id identify it.  The command prints what may be lost,\n"
+            "and asks for confirmation.  See holdfast(1).",
         .flags = options_table,
         .groups = OPTION_RECOVER,
     };

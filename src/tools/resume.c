@@ -79,9 +79,10 @@ int resume_command(int argc, char **argv)
 {
     static const struct usage usage = {
         .arguments = "",
-        .summary = "ends the fence of a node that has met a newer copy of its cluster, made by\n"
-                   "holdfast recover or restore; the node must be stopped\n\n"
-                   "Use the flags of the node; --data-dir and --id identify it.  See holdfast(1).",
+        .summary = "lets a fenced node vote and serve in its old cluster again\n\n"
+                   "A node is fenced when it finds a newer copy of its cluster, made by holdfast\n"
+                   "recover or restore.  Stop the node first.  Give the flags with which it was\n"
+                   "started; --data-dir and --id identify it.  See holdfast(1).",
         .flags = options_table,
         .groups = OPTION_RECOVER,
     };

@@ -13,14 +13,13 @@
 #define YEAR_MS (365ULL * 24 * 60 * 60 * 1000)
 
 static const struct flag flags[] = {
-    { "dir", "DIR", "issue: the directory of the certificate authority", flag_text, AT(dir),
+    { "dir", "DIR", "directory with the files of the certificate authority", flag_text, AT(dir),
       .fallback = "." },
     { "ttl", "DURATION",
-      "init, issue: how long the certificate is valid, such as 90d (3650d for the "
-      "authority, else 825d)",
-      flag_duration, AT(valid_ms), .min = 1000, .max = 100 * YEAR_MS },
-    { "renew", NULL, "init, issue: replace the certificate with a new one for the same key",
-      flag_true, AT(renew) },
+      "how long the certificate is valid (default: 3650d for init, 825d for issue)", flag_duration,
+      AT(valid_ms), .min = 1000, .max = 100 * YEAR_MS },
+    { "renew", NULL, "with init or issue: replace the certificate, and keep its key", flag_true,
+      AT(renew) },
     { .name = NULL },
 };
 
@@ -28,8 +27,10 @@ static const struct usage usage = {
     .arguments = "init [DIR] | issue NAME [HOST...] | show FILE|HOST:PORT | revoke NAME",
     .summary = "creates certificates for nodes and clients, or shows one\n\n"
                "  init [DIR]           creates a certificate authority: ca.crt and ca.key\n"
-               "  issue NAME [HOST...] signs a certificate: NAME.crt and NAME.key.  HOST is each\n"
-               "                       additional name or IP address by which a node is reached\n"
+               "  issue NAME [HOST...] signs a certificate: NAME.crt and NAME.key.  For a node, "
+               "give each\n"
+               "                       host name and IP address by which it is reached; for a "
+               "client, none\n"
                "  show FILE|HOST:PORT  prints the certificates in a file, or those of a server\n"
                "  revoke NAME          adds NAME.crt to ca.crl, the revocation list",
     .exit_status = "0 done, 1 the certificate shown is not valid now, 2 wrong usage",

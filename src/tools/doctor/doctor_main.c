@@ -29,7 +29,8 @@ struct command_options {
 #define AT(member) .at = offsetof(struct command_options, member)
 
 static const struct flag flags[] = {
-    { "data-dir", "DIR", "data directory of one or more nodes", flag_text, AT(data_dir) },
+    { "data-dir", "DIR", "check a node's data directory, or the node --id inside this directory",
+      flag_text, AT(data_dir) },
     { "id", "NAME", "the node's name, if the directory holds several", flag_text, AT(id) },
     { "backup", "FILE", "verify this backup, and print what it holds", flag_text, AT(backup) },
     CONNECT_FLAGS(struct command_options, connect, 0),
@@ -37,15 +38,16 @@ static const struct flag flags[] = {
       .fallback = "2s", .min = 1, .max = 3600 * 1000 },
     { "bundle", "FILE", "also write diagnostics for a bug report to this new file", flag_text,
       AT(bundle) },
-    { "output", "KIND", "text (default) or json: one object per line", flag_output, AT(json) },
+    { "output", "KIND", "text (default), or json for one object per line", flag_output, AT(json) },
     { .name = NULL },
 };
 
 static const struct usage usage = {
     .arguments = "",
     .summary =
-        "checks the data directory of a stopped or running node (--data-dir, --id), a backup,\n"
-        "or a cluster, and prints what is wrong and how to fix it; changes nothing",
+        "checks a cluster, a data directory or a backup, and says how to fix what is wrong\n\n"
+        "By default it checks the cluster at --endpoints.  With --data-dir or --id it checks the\n"
+        "files of one node, which may be running.  It changes nothing.",
     .exit_status = "0 no problem, 1 a problem was found, 2 wrong usage, 3 no node answered",
     .flags = flags,
 };

@@ -101,9 +101,10 @@ static int check_other_members(const struct move *move, struct protection wanted
             if (etcd_protection(move->to, url, &found))
                 status = check_member(move, wanted, url, found);
             else
-                fprintf(stderr,
-                        "holdfast: cannot check that the member at %s refuses strangers: %s\n", url,
-                        move->to->error.text);
+                fprintf(
+                    stderr,
+                    "holdfast: cannot check that the member at %s refuses unknown clients: %s\n",
+                    url, move->to->error.text);
         }
     }
     etcd_free(list);

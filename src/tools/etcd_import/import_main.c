@@ -49,27 +49,28 @@ struct import {
 #define AT(member) .at = offsetof(struct import, member)
 
 static const struct flag flags[] = {
-    { "follow", NULL, "keep copying changes, until a run without this flag cuts over", flag_true,
-      AT(follow) },
+    { "follow", NULL, "keep copying etcd's changes, until a run without this flag finishes",
+      flag_true, AT(follow) },
     { "abort", NULL, "delete an unfinished import from the cluster; needs no etcd", flag_true,
       AT(abort) },
     { "back", NULL, "copy the other way, from the cluster into an empty etcd", flag_true,
       AT(back) },
-    { "dry-run", NULL, "only list what would not arrive; needs no cluster", flag_true,
+    { "dry-run", NULL, "only list what would not be copied; needs no cluster", flag_true,
       AT(dry_run) },
-    { "allow-open", NULL, "copy although the destination admits clients that the source refuses",
+    { "allow-open", NULL, "copy even if the destination admits clients that the source refuses",
       flag_true, AT(move.allows_open) },
-    { "skip-users", NULL, "copy no users and roles", flag_true, AT(move.skips_users) },
+    { "skip-users", NULL, "do not copy users and roles", flag_true, AT(move.skips_users) },
     { "etcd-cacert", "FILE", "certificate of the authority that signed etcd's certificate",
       flag_text, AT(etcd.config.cacert) },
     { "etcd-cert", "FILE", "client certificate for etcd", flag_text, AT(etcd.config.cert) },
-    { "etcd-key", "FILE", "the key of --etcd-cert", flag_text, AT(etcd.config.key) },
-    { "etcd-user", "NAME", "an etcd user with the role root", flag_text, AT(etcd.user) },
+    { "etcd-key", "FILE", "private key for --etcd-cert", flag_text, AT(etcd.config.key) },
+    { "etcd-user", "NAME", "log in to etcd as this user, which needs the role root", flag_text,
+      AT(etcd.user) },
     { "etcd-password-file", "FILE", "file with the password of --etcd-user", flag_text,
       AT(password_file) },
     CONNECT_FLAGS(struct import, connect, 0),
-    { "timeout", "DURATION", "how long to look for a node (default: 5s)", flag_duration,
-      AT(timeout_ms), .min = 1, .max = 60 * 1000 },
+    { "timeout", "DURATION", "how long to wait for a node of the cluster (default: 5s)",
+      flag_duration, AT(timeout_ms), .min = 1, .max = 60 * 1000 },
     { .name = NULL },
 };
 
@@ -168,11 +169,13 @@ int etcd_import_command(int argc, char **argv)
 {
     static const struct usage usage = {
         .arguments = "ENDPOINT",
-        .summary = "copies the keys, revisions, leases and users of etcd into an empty cluster\n\n"
-                   "Run it with --follow while etcd is in use.  To cut over, stop etcd's clients\n"
-                   "and run it without.  See holdfast(1).",
+        .summary =
+            "copies the keys, revisions, leases and users of etcd into an empty cluster\n\n"
+            "ENDPOINT is a client URL of etcd, such as http://localhost:2379.  Run the command\n"
+            "with --follow while etcd is in use.  To finish the import, stop etcd's clients,\n"
+            "and run it again without --follow.  See holdfast(1).",
         .exit_status =
-            "0 done, 1 the cluster is not empty, is open, or the data does not fit,\n"
+            "0 done, 1 the destination is not empty or not protected, or data does not fit,\n"
             "2 wrong usage, 3 etcd or the cluster cannot be read, 4 the import is incomplete",
         .flags = flags,
         .arguments_max = 1,

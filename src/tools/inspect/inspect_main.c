@@ -27,33 +27,36 @@ struct command_options {
 #define AT(member) .at = offsetof(struct command_options, member)
 
 static const struct flag flags[] = {
-    { "data-dir", "DIR", "data directory of one or more nodes", flag_text, AT(data_dir),
-      .fallback = "./data" },
+    { "data-dir", "DIR", "a node's data directory, or the directory that contains it", flag_text,
+      AT(data_dir), .fallback = "./data" },
     { "id", "NAME", "the node's name, if the directory holds several", flag_text, AT(id) },
-    { "first", "N", "log: the first entry to show", flag_count, AT(inspect.from), .min = 1,
-      .max = UINT64_MAX },
-    { "last", "N", "log: the last entry to show", flag_count, AT(inspect.to), .min = 1,
-      .max = UINT64_MAX },
-    { "limit", "N", "log, state: maximum number of lines", flag_count, AT(inspect.limit), .min = 1,
-      .max = UINT64_MAX },
-    { "prefix", "PREFIX", "state: keys with this prefix", flag_text, AT(prefix) },
-    { "percent", NULL, "the prefix is percent-encoded: a%20b, %00", flag_true, AT(percent) },
-    { "table", "TABLE", "state: kv, history, leases, members, auth, idempotency or meta",
+    { "first", "N", "with log: the index of the first entry to show", flag_count, AT(inspect.from),
+      .min = 1, .max = UINT64_MAX },
+    { "last", "N", "with log: the index of the last entry to show", flag_count, AT(inspect.to),
+      .min = 1, .max = UINT64_MAX },
+    { "limit", "N", "with log or state: print at most this many lines", flag_count,
+      AT(inspect.limit), .min = 1, .max = UINT64_MAX },
+    { "prefix", "PREFIX", "with state: show only keys with this prefix", flag_text, AT(prefix) },
+    { "percent", NULL, "read --prefix as percent-encoded, such as a%20b or %00", flag_true,
+      AT(percent) },
+    { "table", "TABLE", "with state: kv, history, leases, members, auth, idempotency or meta",
       flag_choice, AT(inspect.table), .fallback = "kv", .words = inspect_table_names },
-    { "export", NULL, "state: the sound keys, in the format of holdfast export", flag_true,
-      AT(inspect.export) },
-    { "output", "KIND", "text (default) or json: one object per line, with whole values",
+    { "export", NULL, "with state: print the undamaged keys in the format of holdfast export",
+      flag_true, AT(inspect.export) },
+    { "output", "KIND", "text (default), or json for one object per line with complete values",
       flag_output, AT(inspect.json) },
     { .name = NULL },
 };
 
 static const struct usage usage = {
     .arguments = "log|state|meta",
-    .summary = "prints the contents of the data directory of a stopped or running node; changes "
-               "nothing\n\n"
-               "  log                the entries, one per line\n"
-               "  state              the keys and values that are on the disk, one per line\n"
-               "  meta               the metadata of both environments",
+    .summary =
+        "prints the contents of the data directory of a stopped or running node; changes "
+        "nothing\n\n"
+        "  log                prints the entries of the Raft log, one per line\n"
+        "  state              prints the keys and values in the state's file, or another --table\n"
+        "  meta               prints the node's identity, term and vote, and the sizes of its "
+        "files",
     .exit_status = "0 done, 1 something is damaged, 2 wrong usage",
     .flags = flags,
     .arguments_min = 1,
