@@ -3,7 +3,6 @@
  *
  * All keys are EC P-256.  A node's certificate is valid for both server and client authentication,
  * because nodes accept connections from each other and also open them. */
-
 #include "cert_issue.h"
 
 #include "cert_names.h"

@@ -1,6 +1,5 @@
 /* cert_main.c - parses the flags of `holdfast cert`, and runs its subcommand: init, issue, show or
  * revoke. */
-
 #include "cert_issue.h"
 #include "cert_names.h"
 #include "cert_show.h"

@@ -1,6 +1,5 @@
 /* cert_names.c - collects the host names and IP addresses of a certificate, from the command line
  * or from an existing certificate. */
-
 #include "cert_names.h"
 
 #include <holdfast/values.h>

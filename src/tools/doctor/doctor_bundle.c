@@ -1,7 +1,6 @@
 /* doctor_bundle.c - `holdfast doctor --bundle` writes one JSON file for a bug report, with the
  * findings and each node's status.  It requests only documents that never contain a key, a value or
  * a secret, so nothing has to be filtered out. */
-
 #include "doctor_bundle.h"
 
 #include <holdfast/blob.h>

@@ -4,7 +4,6 @@
  * stores the responses in a struct observed_cluster.  One such round is a sample.  If the sample
  * looks like a passing state, such as an election, it waits and samples again.  Then
  * doctor_diagnose.c turns the last sample into findings. */
-
 #include <holdfast/api.h>
 #include <holdfast/blob.h>
 #include <holdfast/clock.h>

@@ -5,7 +5,6 @@
  * A "node" here is a process at an HTTP address that doctor has tried, and a "member" is an entry
  * in the cluster's configuration.  Many findings come from matching the two lists.  This code does
  * no I/O except printing, so tests can pass it any cluster. */
-
 #include <holdfast/address.h>
 #include <holdfast/arithmetic.h>
 #include <holdfast/client.h>

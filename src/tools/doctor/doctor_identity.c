@@ -1,7 +1,6 @@
 /* doctor_identity.c - decides which of the responding nodes belong to the cluster that `holdfast
  * doctor` diagnoses.  The right cluster id is not enough: a member that has lost its disk and
  * restarted with its old flags has the same ids as before, but the others refuse it. */
-
 #include "doctor_identity.h"
 
 #include <holdfast/peer.h>

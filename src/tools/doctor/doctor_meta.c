@@ -1,7 +1,6 @@
 /* doctor_meta.c - checks the metadata of the log and the state for `holdfast doctor --data-dir`.
  * It reports files that belong to different nodes, faults that the node has recorded earlier, a
  * nearly full LMDB map, and processes that keep a read transaction open. */
-
 #include <holdfast/err.h>
 #include <holdfast/mark_row.h>
 #include <holdfast/meta_table.h>

@@ -1,6 +1,5 @@
 /* doctor_names.c - reports members that have the same name, which happens when machines are cloned
  * from one template.  It also keeps such a name out of the commands that doctor suggests. */
-
 #include "doctor_names.h"
 
 #include <holdfast/limits.h>

@@ -1,7 +1,6 @@
 /* doctor_nodes.c - derives findings from each node's own /status: its alarms, the limits that it
  * has reached, and protections that are switched off.  It also compares the nodes' disks, clocks
  * and versions. */
-
 #include "doctor_nodes.h"
 
 #include "doctor_space.h"
@@ -79,8 +78,8 @@ static void check_alarms(struct report *report, const struct observed_cluster *c
     memcpy(alarms, node->alarms, sizeof alarms);
     for (alarm = strtok_r(alarms, ",", &save); alarm != NULL; alarm = strtok_r(NULL, ",", &save)) {
         const char *what = "see holdfast-api(7)", *advice = "";
+        /* A full quota raises both alarms, and the alarm "quota" has the better advice. */
         if (strcmp(alarm, "no_space") == 0 && strstr(node->alarms, "quota") != NULL)
-            /* A full quota raises both alarms, and the alarm "quota" has the better advice. */
             continue;
         if (strcmp(alarm, "split") == 0)
             continue; /* doctor_check_split_alarms reports this alarm. */

@@ -1,7 +1,6 @@
 /* doctor_recovery.c - chooses the one node on which doctor advises running `holdfast recover`.
  * Each recovery creates a new cluster, so advice that named two nodes would lead to two
  * clusters. */
-
 #include "doctor_recovery.h"
 
 #include "doctor_identity.h"

@@ -4,7 +4,6 @@
  *
  * It also reports fenced nodes.  A node is fenced, and neither votes nor serves, after it has found
  * a newer copy of its cluster while its own has no stable leader. */
-
 #include "doctor_split.h"
 
 #include <holdfast/client.h>

@@ -7,7 +7,6 @@
  *
  * The nodes of both sides list the survivors in /status (src/node/membership/survivors.h), so
  * doctor gives the same finding through any endpoint. */
-
 #include "doctor_survivors.h"
 
 #include "doctor_identity.h"

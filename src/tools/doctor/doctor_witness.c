@@ -3,7 +3,6 @@
  * While a node is down, the witness acknowledges writes in its place, so those writes have fewer
  * copies.  Afterwards the witness refuses to vote for a node that lacks them.  This file reports
  * both situations, and a witness that adds no safety. */
-
 #include "doctor_witness.h"
 
 #include "doctor_recovery.h"

@@ -101,8 +101,9 @@ struct observed_node {
     struct observed_space space;
     bool lacks_peer_tls, peer_tls_is_optional;
     struct observed_optional client_tls, auth;
-    /* A node keeps a copy of data that a snapshot has replaced, if the snapshot may lack some of
-     * its writes.  If it has such copies, this is its data directory, and otherwise "". */
+    /* Before a node installs a snapshot that may lack some of its writes, it saves its old data in
+     * an extra folder.  `set_aside_in` is the node's data directory if it has such folders, and
+     * otherwise "".  `set_aside_states` counts the saved states. */
     char set_aside_in[512];
     uint64_t set_aside_states;
 

@@ -74,8 +74,8 @@ static void normalize(struct account_role *role)
     granted->n_perm = 0;
     for (size_t i = 0; i < n; i++) {
         Etcd__Permission *permission = granted->perm[i];
+        /* An empty start means the smallest key, "\0", which the API accepts. */
         if (permission->key.len == 0 && permission->range_end.len > 0)
-            /* An empty start means the smallest key, "\0", which the API accepts. */
             permission->key = (ProtobufCBinaryData){ 1, memory_new(1) };
         bool counts = has_effect(permission) && !auth_name_is_root(slice_text(role->name));
         Etcd__Permission *same = counts ? find_range(granted, permission) : NULL;
@@ -247,8 +247,8 @@ bool accounts_agree(const struct accounts *source, const struct accounts *existi
     for (size_t i = 0; i < existing->n_users; i++) {
         const struct account_user *user = &existing->users[i];
         const struct account_user *original = accounts_find_user(source, user->name);
+        /* The user root is exempt, because the role root cannot be revoked from it. */
         if (original != NULL && !has_all_roles(original->granted, user->granted) &&
-            /* The user root is exempt, because the role root cannot be revoked from it. */
             !auth_name_is_root(slice_text(user->name)))
             agree = complain("the user ", user->name, "exists already, with other roles");
     }

@@ -33,8 +33,9 @@ struct channel {
 
     /* The remaining fields describe the current call. */
     int32_t stream; /* The id of the call's HTTP/2 stream, or 0 if the call has ended. */
+    /* `out` holds the request, of which `sent` bytes were passed to nghttp2.  `in` holds the
+     * received bytes, of which `taken` were returned to the caller. */
     struct kv_page out, in;
-    /* `sent` bytes of `out` were passed to nghttp2, and `taken` bytes of `in` to the caller. */
     size_t sent, taken;
     struct channel_error status;
 };

@@ -502,15 +502,15 @@ static bool find_range(struct inspect *inspect, struct readonly *readonly, int *
     raft_index first, last;
     uint64_t base = 0;
     char holds[80] = "is empty";
-    /* The log is damaged, so its range is unknown.  Print whatever entries can still be read. */
+    /* If the log is damaged, its range is unknown.  Print whatever entries can still be read. */
     if (readonly_bounds(readonly, &first, &last) != OK) {
         inspect->damaged++;
         return true;
     }
     readonly_number(readonly, "base_index", &base);
+    /* An empty log is not an error: the node has no entries yet, or has dropped them all after
+     * applying them. */
     if (last == 0 && inspect->from == 0 && inspect->to == UINT64_MAX)
-        /* An empty log is not an error: the node has no entries yet, or has dropped them all after
-         * applying them. */
         return false;
     if (last > 0 && inspect->from <= last && inspect->to > base) {
         inspect->to = inspect->to < last ? inspect->to : last;
