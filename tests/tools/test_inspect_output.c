@@ -252,3 +252,14 @@ TEST(roles_and_tokens_are_shown_without_secrets)
         blob_unref(made[i]);
     blob_unref(as);
 }
+
+TEST(the_row_that_enables_authentication_is_not_a_clock)
+{
+    struct blob *enable = command_encode_edit(&(struct auth_edit){ .kind = EDIT_ENABLE });
+    const struct readonly_item item = { .table = TABLE_AUTH,
+                                        .key = slice_text("e"),
+                                        .content = blob_slice(enable) };
+    inspect_write_item(out, false, &item);
+    expect("enable auth\n");
+    blob_unref(enable);
+}

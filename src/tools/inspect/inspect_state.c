@@ -74,7 +74,7 @@ static void write_idempotency_row(FILE *out, struct json *json, const struct rea
 /* Returns true for the row of the auth table that holds the time by which tokens expire. */
 static bool is_clock(const struct readonly_item *item)
 {
-    return item->table == TABLE_AUTH && item->key.size == 1;
+    return item->table == TABLE_AUTH && slice_equal(item->key, slice_text("c"));
 }
 
 static void write_member(FILE *out, const struct member_info *member)
