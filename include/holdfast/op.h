@@ -227,7 +227,8 @@ struct read_point {
      * revision for a while. */
     bool resumed;
 
-    /* The node returns its result in the following fields. A request that does not read leaves them unchanged. */
+    /* The node returns its result in the following fields. A request that does not read leaves them
+     * unchanged. */
 
     /* The state that was read is at most this old. 0 for a linearizable read. */
     uint64_t staleness_ms;
