@@ -3,7 +3,8 @@
  * statvfs includes the project quotas of ext4 and XFS, and the quota of a ZFS dataset.  It ignores
  * the quota of a btrfs subvolume (its "qgroup"), but Linux 5.9 and later show that quota to every
  * user in sysfs.  Other quotas remain hidden until the file system refuses an allocation: those of
- * a user or a group, and a qgroup that spans several subvolumes.  allocation.c handles the refusal.
+ * a user or a group, and a qgroup that spans several subvolumes.  copy_on_write.c handles the
+ * refusal.
  */
 #include "disk_size.h"
 

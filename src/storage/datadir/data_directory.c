@@ -3,7 +3,7 @@
  * creation or snapshot installation.  Files of other programs are left alone. */
 #include "../crash_point.h"
 #include "../files.h"
-#include "../lmdb/allocation.h"
+#include "../lmdb/copy_on_write.h"
 #include "../lmdb/lmdb_env.h"
 #include "../lmdb/meta_read.h"
 #include "../snapshot/snapshot_progress.h"
@@ -246,7 +246,7 @@ void data_directory_prepare_start(const char *path)
 {
     static const char *const names[] = { "log/data.mdb", STATE_DIRECTORY "/data.mdb" };
     char message[STORAGE_MESSAGE_MAX];
-    mapped_files_on_failed_write(allocation_wait_for_lock_page);
+    mapped_files_on_failed_write(copy_on_write_wait_for_lock_page);
     for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
         int lock, fd = files_open(path, names[i], O_RDWR | O_NOFOLLOW | O_NONBLOCK);
         if (fd < 0)

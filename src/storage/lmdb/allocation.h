@@ -1,21 +1,19 @@
-/* allocation.h - the disk blocks that a store holds for its next writes.
+/* allocation.h - the disk blocks that a store holds for its next writes, so that no other program
+ * can take them.  The node decides how many blocks to hold (docs/internals/SPACE.md).
  *
- * At first its data file holds them.  They begin at its start, have no holes, and may reach beyond
- * its length:
+ * There are two strategies.  At first the data file holds the blocks (in_place.h):
  *
  *     | pages in use, and free pages | not written yet          | tail |
  *     |<------------- store_space.allocated_bytes ------------->|
  *
- * The tail is for LMDB's list of free pages, and for transactions that free space.
- *
- * Those blocks are worth nothing if the file system copies on write, which a snapshot can bring
- * about at any moment.  At the first sign of that, a ballast file (ballast.h) holds the blocks
- * instead, and free pages go back to the file system:
+ * If the file system turns out to copy on write, a separate file without contents holds them, the
+ * *ballast* (copy_on_write.h):
  *
  *     | pages in use |  +  | ballast                            | tail |
  *     |<------------- store_space.allocated_bytes ------------->|
  *
- * All calls are the writer thread's, unless they say otherwise. */
+ * The *tail* is one step of 1 MiB that the node is never told about.  It is kept for LMDB's list of
+ * free pages, and for transactions that free space. */
 #ifndef STORAGE_LMDB_ALLOCATION_H
 #define STORAGE_LMDB_ALLOCATION_H
 
@@ -27,70 +25,79 @@
 #include <stddef.h>
 #include <stdint.h>
 
-struct allocation {
-    atomic_uint_fast64_t owned_bytes;     /* by the data file */
-    atomic_uint_fast64_t requested_bytes; /* by the loop, without the tail; 0: no request */
-    atomic_uint_fast64_t refused_until_ms;
-    atomic_int refusal; /* the errno of the last attempt, or 0 */
-    bool is_small;      /* a witness's file: its steps and its tail are a few pages */
-    uint64_t headers;   /* where the disk had LMDB's two header pages; 0: not known */
+#include "copy_on_write.h"
+#include "in_place.h"
 
-    atomic_bool copies_on_write;                             /* the rest is used only then */
-    atomic_uint_fast64_t spare_bytes, requested_spare_bytes; /* in the ballast */
-    uint64_t wanted_spare_bytes;
-    uint64_t regrow_ms; /* after a refusal by a quota, the ballast does not grow before this time */
-    uint64_t measured_used_bytes; /* the loop's */
-    uint64_t uncounted_bytes;     /* taken or released, perhaps not yet in the disk's figure */
-    uint64_t unreturned_bytes;    /* freed pages that may still have blocks */
-    size_t returned_before;       /* the pages freed before this transaction were given back */
+struct allocation {
+    bool
+        is_small; /* True for a witness, whose files grow by 32 pages at a time instead of 1 MiB. */
+
+    /* Selects which of the next two fields is in use.  It never changes back to false. */
+    atomic_bool copies_on_write;
+    struct in_place in_place;
+    struct copy_on_write copy_on_write;
+    /* Where on the disk LMDB's header pages were after the last commit; 0 if that is unknown. */
+    uint64_t header_place;
+
+    /* The `allocated_bytes` that the event loop has asked for; 0 if no request is waiting. */
+    atomic_uint_fast64_t requested_bytes;
+    /* The part of that request that exceeds the pages in use, which is what a ballast must hold. */
+    atomic_uint_fast64_t requested_spare_bytes;
+    /* After a request was refused, store_space.was_refused is reported until this time. */
+    atomic_uint_fast64_t refused_until_ms;
+    uint64_t measured_used_bytes; /* The pages in use at the event loop's last measurement. */
 };
 
-/* By which the file grows; also the size of the tail. */
+/* ---- Call these only on the store's writer thread. */
+
+/* Chooses the strategy for a newly opened file, and finds out which blocks the store has. */
+void allocation_start(struct allocation *allocation, MDB_env *env);
+/* Empties the ballast, if there is one, because the data file is about to be replaced. */
+void allocation_release_ballast(struct allocation *allocation, MDB_env *env);
+
+/* Returns the amount by which the file grows at a time.  The unreported tail has this size too. */
 uint64_t allocation_step_bytes(const struct allocation *allocation, MDB_env *env);
 
-/* Any thread, as mapped_retry_fn.  LMDB writes to its lock file through a map, and even that can
- * lack a block.  Releases a piece of the ballast, or waits a moment. */
-bool allocation_wait_for_lock_page(const char *file);
-/* Measures a newly opened file's blocks. */
-void allocation_find(struct allocation *allocation, MDB_env *env);
-/* Releases the ballast of a file that is about to be replaced; the new file gets its own. */
-void allocation_release_ballast(struct allocation *allocation, MDB_env *env);
-/* Grows to `bytes`, or to the size of the map, if that leaves `reserve_bytes` of the disk free.
- * Returns how far the file may be written now.  Both include the tail. */
+/* Tries to make the file writable up to the offset `bytes`, without taking the last
+ * `disk_left_bytes` of the disk.  Returns the offset up to which LMDB may write now. */
 uint64_t allocation_grow(struct allocation *allocation, MDB_env *env, uint64_t bytes,
-                         uint64_t reserve_bytes);
-/* Lengthens the file in steps, because a flush that changes the length is slower. */
+                         uint64_t disk_left_bytes);
+/* Extends the file's length to at least `bytes`, as far as it has blocks.  The length grows in
+ * whole steps, because an fdatasync is slower when the length has changed. */
 void allocation_lengthen(const struct allocation *allocation, MDB_env *env, uint64_t bytes);
 
-/* Whether the disk has the new blocks that writing `bytes` needs, if any.  If so, the other store
- * leaves them alone until allocation_end_write. */
+/* Returns false if writing `bytes` of pages needs new blocks that the disk lacks.  After true, the
+ * other store leaves those blocks alone until this thread calls allocation_end_write. */
 bool allocation_begin_write(struct allocation *allocation, MDB_env *env, uint64_t bytes);
 void allocation_end_write(void);
 
-/* The next four must not be called during a transaction. */
+/* ---- Call these only on the store's writer thread, and never during a write transaction. */
+
+/* Call after a commit that added `grown_bytes` to the pages in use, and freed `freed_bytes`. */
 void allocation_on_commit(struct allocation *allocation, MDB_env *env, uint64_t grown_bytes,
                           uint64_t freed_bytes);
-/* A write of `bytes` could not begin (`code` 0), or has failed with this errno.  True: blocks were
- * released for it. */
+/* Releases disk blocks for a write of `bytes`, and returns true if the write should be tried again.
+ * `code` is the errno with which the write failed, or 0 if allocation_begin_write refused it. */
 bool allocation_make_space(struct allocation *allocation, MDB_env *env, uint64_t bytes, int code);
-/* The disk is short, and free pages should go back to it. */
+/* Returns true if the disk is short, and would gain from the pages that the last commit freed. */
 bool allocation_wants_free_pages(const struct allocation *allocation, MDB_env *env);
-/* Allocates what the loop has requested, and what was released for earlier writes. */
+/* Serves the event loop's request, and regains the blocks that were released for earlier writes. */
 void allocation_maintain(struct allocation *allocation, MDB_env *env);
 
-/* Loop thread, like the next two. */
+/* ---- Call these only on the event loop's thread. */
+
+/* Asks for store_space.allocated_bytes to reach `bytes`.  The caller wakes the writer thread. */
 void allocation_request(struct allocation *allocation, uint64_t bytes);
-/* Fills in *out; the fields for readers and jobs are 0. */
+/* Overwrites *out.  `pinned_bytes`, `pinned_by` and `blocked` are left 0 for the caller to set. */
 void allocation_measure(struct allocation *allocation, MDB_env *env, uint64_t used_bytes,
                         struct store_space *out);
-/* What will be free on the disk once this removed file is closed. */
+/* Returns the free space that the disk will have once the removed file of `env` is closed. */
 uint64_t allocation_disk_without(MDB_env *env);
 
-/* Allocates `bytes` plus the tail for a replacement file.  0 or errno. */
-int allocation_prepare(int fd, uint64_t bytes);
+/* ---- Any thread may call this. */
 
-/* The largest snapshot that can be received on the file system of `path`, if a file with
- * `removed_bytes` of blocks may be removed for it. */
+/* Returns the size of the largest snapshot that the data directory `path` can receive.
+ * `removed_bytes` is the size of the old state if that may be removed first, and otherwise 0. */
 uint64_t allocation_for_snapshot(const char *path, uint64_t map_bytes, uint64_t removed_bytes);
 
 #endif

@@ -8,7 +8,7 @@
 #include "../files.h"
 #include "../lmdb_internals/paced_flush.h"
 #include "../lmdb_internals/reader_table.h"
-#include "allocation.h"
+#include "in_place.h"
 #include "long_keys.h"
 
 #include <holdfast/state_store.h>
@@ -33,7 +33,7 @@ void bulk_load_open(struct bulk_load *load, const char *path, const char *name, 
     if (code == 0)
         code = mdb_env_get_fd(load->env, &load->fd);
     if (code == 0)
-        code = allocation_prepare(load->fd, space);
+        code = in_place_prepare(load->fd, space);
     load->txn.code = code;
     if (code == 0)
         lmdb_txn_begin(&load->txn, load->env);
@@ -71,7 +71,7 @@ enum err bulk_load_finish(struct bulk_load *load, uint64_t spare_bytes)
     crash_point("load: flushed");
     if (spare_bytes == 0)
         return OK;
-    return lmdb_err(allocation_prepare(load->fd, (uint64_t)length + spare_bytes));
+    return lmdb_err(in_place_prepare(load->fd, (uint64_t)length + spare_bytes));
 }
 
 void bulk_load_close(struct bulk_load *load)

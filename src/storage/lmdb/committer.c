@@ -63,7 +63,7 @@ void committer_attach(struct committer *committer, const char *name, MDB_env *en
     committer->n_unlisted = 0;
     committer->used_bytes = used_bytes;
     find_unlisted(committer, used_bytes);
-    allocation_find(&committer->allocation, env);
+    allocation_start(&committer->allocation, env);
 }
 
 void committer_fini(struct committer *committer)

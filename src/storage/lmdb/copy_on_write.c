@@ -1,0 +1,288 @@
+/* copy_on_write.c - trades disk blocks between a store's ballast file, the free pages of its data
+ * file, and the file system, so that a commit finds the new blocks that it needs. */
+#include "copy_on_write.h"
+
+#include "../disk_size.h"
+#include "../files.h"
+#include "../lmdb_internals/page_access.h"
+#include "ballast.h"
+#include "data_file.h"
+#include "lmdb_env.h"
+#include "loop_reader.h"
+#include "pinned_pages.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/clock.h>
+#include <holdfast/log.h>
+#include <holdfast/panic.h>
+#include <holdfast/storage.h>
+
+#include <errno.h>
+#include <libgen.h>
+#include <stdio.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+enum {
+    /* Beyond one step, a ballast always has this much, so that deletes can be written. */
+    BALLAST_FOR_DELETES_BYTES = DISK_RESERVE_BYTES / 4,
+    RETRY_MS = 1000, /* The pause before asking again for blocks that the file system refused. */
+};
+
+/* ---- the free space of the disk */
+
+/* The disk space that writes in progress will take: those of both stores, and of this thread. */
+static atomic_uint_fast64_t claimed_bytes;
+static _Thread_local uint64_t own_claim_bytes;
+
+/* Some quotas are hidden from disk_size_of.  After a quota has refused a write of either store,
+ * both stores assume for a while that little space is free, whatever the file system reports. */
+enum { NEAR_QUOTA_MS = 60 * 1000, NEAR_QUOTA_FREE_BYTES = DISK_RESERVE_BYTES / 4 };
+static atomic_uint_fast64_t near_quota_until_ms;
+
+static uint64_t disk_free_bytes(MDB_env *env)
+{
+    return disk_size_of(lmdb_fd(env)).free_bytes;
+}
+
+static uint64_t unclaimed_bytes(MDB_env *env)
+{
+    return excess(disk_free_bytes(env), claimed_bytes);
+}
+
+static void note_refusal(struct copy_on_write *blocks, int code)
+{
+    blocks->refusal = code;
+    if (code == EDQUOT)
+        near_quota_until_ms = clock_monotonic_ms() + NEAR_QUOTA_MS;
+}
+
+/* Lowers the reported free space to what may be assumed near a hidden quota. */
+static uint64_t assumed_free_bytes(uint64_t reported_bytes)
+{
+    bool is_near_quota = clock_monotonic_ms() < near_quota_until_ms;
+    return is_near_quota ? MIN(reported_bytes, NEAR_QUOTA_FREE_BYTES) : reported_bytes;
+}
+
+/* LMDB writes its header after it has flushed a commit's pages, when a lack of space would end the
+ * process.  So every write must find this much free space beyond its pages. */
+static uint64_t header_margin(const struct copy_on_write *blocks)
+{
+    return blocks->step_bytes / 2;
+}
+
+/* ---- the ballast */
+
+static void publish_ballast(struct copy_on_write *blocks, MDB_env *env)
+{
+    blocks->spare_bytes = MIN(ballast_bytes(lmdb_path(env)), blocks->wanted_bytes);
+}
+
+/* Releases whole pieces of the ballast, until it has at most `bytes`. */
+static void shrink_ballast(struct copy_on_write *blocks, MDB_env *env, uint64_t bytes)
+{
+    blocks->uncounted_bytes += ballast_shrink(lmdb_path(env), bytes, blocks->step_bytes);
+}
+
+/* Grows the ballast to `wanted_bytes`, but leaves at least one step of the disk free for the writes
+ * that are about to begin.  Returns 0 or an errno.
+ *
+ * A quota that disk_size_of cannot see shows only when it refuses a piece.  By then the ballast has
+ * taken that last step, so it releases one piece, and pauses before it tries to grow again. */
+static int grow_ballast(struct copy_on_write *blocks, MDB_env *env)
+{
+    const char *path = lmdb_path(env);
+    uint64_t step = blocks->step_bytes;
+    if (ballast_bytes(path) >= blocks->wanted_bytes)
+        return 0;
+    if (clock_monotonic_ms() < blocks->regrow_ms)
+        return EDQUOT;
+    int code = ballast_create(path);
+    uint64_t free_bytes = unclaimed_bytes(env);
+    while (code == 0 && ballast_bytes(path) < blocks->wanted_bytes) {
+        bool leaves_a_step = excess(free_bytes, step) >= step;
+        code = leaves_a_step ? ballast_grow(path, step) : ENOSPC;
+        if (code == 0) {
+            blocks->uncounted_bytes += step;
+            free_bytes -= step;
+        }
+    }
+    if (code == EDQUOT) {
+        shrink_ballast(blocks, env, excess(ballast_bytes(path), 1));
+        blocks->regrow_ms = clock_monotonic_ms() + RETRY_MS;
+    }
+    note_refusal(blocks, code);
+    return code;
+}
+
+/* Shrinks or grows the ballast to `wanted_bytes`, rounded up to whole pieces. */
+static void resize_ballast(struct copy_on_write *blocks, MDB_env *env)
+{
+    blocks->wanted_bytes = MAX(blocks->wanted_bytes, blocks->least_bytes);
+    shrink_ballast(blocks, env, roundup(blocks->wanted_bytes, blocks->step_bytes));
+    int code = grow_ballast(blocks, env);
+    if (code == EIO || code == EROFS)
+        panic(EXIT_STATUS_IO, "cannot write %s/" BALLAST_FILE ": %s", lmdb_path(env),
+              mdb_strerror(code));
+    publish_ballast(blocks, env);
+}
+
+/* ---- the free pages of the data file */
+
+/* Turns the free pages that no reader can see into holes.  The syncfs afterwards corrects the free
+ * space that btrfs reports, which would otherwise lag by up to half a minute. */
+static void return_free_pages(struct copy_on_write *blocks, MDB_env *env)
+{
+    int fd = lmdb_fd(env);
+    size_t oldest = pinned_pages_oldest_read(env);
+    bool has_new_pages = oldest != blocks->returned_before;
+    if (has_new_pages)
+        blocks->unreturned_bytes = lmdb_punch_free_pages(loop_reader_latest(env), oldest, fd);
+    if (has_new_pages || blocks->uncounted_bytes > 0)
+        syncfs(fd);
+    blocks->returned_before = oldest;
+    blocks->uncounted_bytes = 0;
+}
+
+/* Returns true if regaining `bytes` is worth the cost of making holes and calling syncfs.  The
+ * threshold falls with the free space, and is 0 on a full disk. */
+static bool is_worth_returning(MDB_env *env, uint64_t bytes)
+{
+    enum {
+        AMPLE_DISK_DIVISOR = 4, /* Usually, a quarter of the free space above the disk's reserve. */
+        SHORT_DISK_DIVISOR =
+            16, /* Near that reserve, a sixteenth of all free space, up to a step. */
+    };
+    uint64_t free_bytes = assumed_free_bytes(unclaimed_bytes(env));
+    uint64_t on_ample_disk = excess(free_bytes, DISK_RESERVE_BYTES) / AMPLE_DISK_DIVISOR;
+    uint64_t on_short_disk = MIN(free_bytes / SHORT_DISK_DIVISOR, DATA_FILE_STEP_BYTES);
+    return bytes > MAX(on_ample_disk, on_short_disk);
+}
+
+static void return_free_pages_if_due(struct copy_on_write *blocks, MDB_env *env)
+{
+    if (is_worth_returning(env, blocks->uncounted_bytes + blocks->unreturned_bytes))
+        return_free_pages(blocks, env);
+}
+
+/* The commit that releases free pages frees a few pages itself.  Those must not count, or one such
+ * commit would follow the other on a full disk. */
+bool copy_on_write_wants_free_pages(const struct copy_on_write *blocks, MDB_env *env)
+{
+    return blocks->unreturned_bytes >= header_margin(blocks) &&
+           is_worth_returning(env, blocks->unreturned_bytes);
+}
+
+/* ---- allocating */
+
+void copy_on_write_start(struct copy_on_write *blocks, MDB_env *env, uint64_t step_bytes,
+                         bool is_small)
+{
+    struct data_file file = data_file_of(env);
+    const char *path = lmdb_path(env);
+    uint64_t beyond_length = excess(file.block_bytes, file.length);
+    files_free_beyond_length(file.fd);
+    ballast_empty_if_sparse(path);
+    blocks->step_bytes = step_bytes;
+    blocks->least_bytes = step_bytes + (is_small ? step_bytes : BALLAST_FOR_DELETES_BYTES);
+    blocks->wanted_bytes = ballast_bytes(path) + beyond_length;
+    blocks->regrow_ms = 0;
+    blocks->unreturned_bytes = file.block_bytes; /* Any page of the file may be a free one. */
+    blocks->returned_before = 0;
+    resize_ballast(blocks, env);
+}
+
+bool copy_on_write_grow(struct copy_on_write *blocks, MDB_env *env, uint64_t bytes)
+{
+    uint64_t wanted_before = blocks->wanted_bytes;
+    blocks->wanted_bytes = MAX(wanted_before, bytes);
+    resize_ballast(blocks, env);
+    /* The part that the disk refused is forgotten, or the ballast would take any space that is
+     * freed later, even when no write needs it any more. */
+    blocks->wanted_bytes = MAX(wanted_before, blocks->spare_bytes);
+    return_free_pages_if_due(blocks, env);
+    return blocks->spare_bytes >= bytes;
+}
+
+/* ---- writing */
+
+bool copy_on_write_begin_write(const struct copy_on_write *blocks, MDB_env *env, uint64_t bytes)
+{
+    own_claim_bytes = bytes + header_margin(blocks);
+    uint64_t other_claims = atomic_fetch_add(&claimed_bytes, own_claim_bytes);
+    if (other_claims + own_claim_bytes <= disk_free_bytes(env))
+        return true;
+    copy_on_write_end_write();
+    return false;
+}
+
+void copy_on_write_end_write(void)
+{
+    claimed_bytes -= own_claim_bytes;
+    own_claim_bytes = 0;
+}
+
+bool copy_on_write_make_space(struct copy_on_write *blocks, MDB_env *env, uint64_t bytes, int code)
+{
+    bool has_failed = code != 0;
+    note_refusal(blocks, code);
+    if (has_failed) /* The failed write may have filled holes, so all free pages are visited again.
+                     */
+        blocks->returned_before = 0;
+    return_free_pages(blocks, env);
+
+    uint64_t needed = bytes + header_margin(blocks);
+    uint64_t ballast = ballast_bytes(lmdb_path(env));
+    /* A failed write shows that the reported free space is wrong, so none of it is counted. */
+    uint64_t missing = has_failed ? MIN(needed, ballast) : excess(needed, unclaimed_bytes(env));
+    if (missing > ballast)
+        return false;
+    if (missing > 0)
+        shrink_ballast(blocks, env, ballast - missing);
+    /* The next copy_on_write_begin_write must see the released blocks, which takes a syncfs. */
+    if (!has_failed)
+        return_free_pages(blocks, env);
+    publish_ballast(blocks, env);
+    return !has_failed || missing > 0;
+}
+
+void copy_on_write_on_commit(struct copy_on_write *blocks, MDB_env *env, uint64_t grown_bytes,
+                             uint64_t freed_bytes)
+{
+    blocks->uncounted_bytes += grown_bytes;
+    blocks->unreturned_bytes += freed_bytes;
+    return_free_pages_if_due(blocks, env);
+
+    /* While the disk has plenty of space, new pages come from there, and the ballast keeps its
+     * size. Near the disk's reserve, the ballast shrinks by as much as the data grows.  That begins
+     * one step above the reserve, so that the other store can get the space that this one leaves.
+     */
+    uint64_t free_bytes = assumed_free_bytes(disk_free_bytes(env));
+    uint64_t deficit = excess(DISK_RESERVE_BYTES + DATA_FILE_STEP_BYTES, free_bytes);
+    blocks->wanted_bytes = excess(blocks->wanted_bytes, MIN(grown_bytes, deficit));
+    resize_ballast(blocks, env);
+    return_free_pages_if_due(blocks, env);
+}
+
+bool copy_on_write_wait_for_lock_page(const char *file)
+{
+    enum { LOG_AGAIN_MS = 60 * 1000 };
+    static _Atomic uint64_t log_from_ms;
+    char copy[ENV_PATH_MAX];
+    snprintf(copy, sizeof copy, "%s", file);
+    const char *path = dirname(copy);
+    /* Even an empty ballast tells the store, when it next opens its file, to use this strategy. */
+    int code = ballast_create(path);
+    if (code != 0 && !lmdb_is_disk_full(code))
+        return false;
+    uint64_t released = ballast_shrink(path, excess(ballast_bytes(path), 1), DATA_FILE_STEP_BYTES);
+    if (released > 0)
+        return true;
+    if (clock_monotonic_ms() >= log_from_ms) {
+        log_from_ms = clock_monotonic_ms() + LOG_AGAIN_MS;
+        log_recurring(LOG_LEVEL_ERROR, "no space; a write is blocked until space is freed",
+                      "path=%s", file);
+    }
+    usleep(RETRY_MS * 1000);
+    return true;
+}

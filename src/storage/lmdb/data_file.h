@@ -1,0 +1,22 @@
+/* data_file.h - the length and the disk blocks of a store's file, data.mdb. */
+#ifndef STORAGE_LMDB_DATA_FILE_H
+#define STORAGE_LMDB_DATA_FILE_H
+
+#include <lmdb.h>
+#include <stdint.h>
+
+/* Disk blocks are allocated and released in steps of this size, except on a witness. */
+enum { DATA_FILE_STEP_BYTES = 1024 * 1024 };
+
+struct data_file {
+    int fd; /* The descriptor belongs to LMDB, and must not be closed. */
+    uint64_t length;
+    /* The size of the disk blocks that the file has.  It is more than `length` if blocks are
+     * allocated beyond the end, and less if the file has holes. */
+    uint64_t block_bytes;
+};
+
+/* Measures the file now.  Any thread may call this.  A failure ends the process. */
+struct data_file data_file_of(MDB_env *env);
+
+#endif

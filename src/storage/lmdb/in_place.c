@@ -1,0 +1,80 @@
+/* in_place.c - gives a data file blocks with fallocate, without changing the file's length. */
+#include "in_place.h"
+
+#include "../disk_size.h"
+#include "data_file.h"
+#include "lmdb_env.h"
+
+#include <holdfast/arithmetic.h>
+
+#include <errno.h>
+#include <fcntl.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* Returns an errno if the file system lacks the space, and otherwise 0.  Other errors are ignored:
+ * some file systems have no fallocate, and the next write reports a disk that is really broken. */
+static int allocate(int fd, uint64_t from, uint64_t to)
+{
+    if (fallocate(fd, FALLOC_FL_KEEP_SIZE, (off_t)from, (off_t)(to - from)) == 0)
+        return 0;
+    if (errno == EINTR) /* The blocks are not there, so the caller must try again later. */
+        return ENOSPC;
+    return lmdb_is_disk_full(errno) ? errno : 0;
+}
+
+void in_place_start(struct in_place *blocks, MDB_env *env, uint64_t step_bytes)
+{
+    struct data_file file = data_file_of(env);
+    /* `block_bytes` includes the file system's own records of the file.  Rounding drops those. */
+    uint64_t owned = MAX(file.length, file.block_bytes / step_bytes * step_bytes);
+    /* A file that was copied may have holes, which this allocation fills. */
+    blocks->refusal = allocate(file.fd, 0, owned);
+    /* A full XFS refuses even if there are no holes, so a refusal alone proves nothing. */
+    bool has_holes = blocks->refusal != 0 && data_file_of(env).block_bytes < owned;
+    if (has_holes) {
+        off_t first_hole = lseek(file.fd, 0, SEEK_HOLE);
+        owned = (uint64_t)MAX(first_hole, 0);
+    }
+    blocks->owned_bytes = owned;
+}
+
+void in_place_grow(struct in_place *blocks, MDB_env *env, uint64_t step_bytes, uint64_t bytes,
+                   uint64_t disk_left_bytes)
+{
+    struct data_file file = data_file_of(env);
+    uint64_t end = roundup(MAX(bytes, file.length), step_bytes);
+    /* The free space is checked first, because a fallocate that fails on ext4 keeps the blocks that
+     * it got, and so fills the disk. */
+    uint64_t new_bytes = excess(end, file.block_bytes);
+    bool fits = new_bytes + disk_left_bytes <= disk_size_of(file.fd).free_bytes;
+    int refusal = fits ? allocate(file.fd, blocks->owned_bytes, end) : ENOSPC;
+    blocks->refusal = refusal;
+    if (refusal == 0)
+        blocks->owned_bytes = end;
+}
+
+/* A file system without a size, such as ramfs, allocates nothing either, but is never full. */
+bool in_place_is_ineffective(const struct in_place *blocks, MDB_env *env)
+{
+    struct data_file file = data_file_of(env);
+    return file.block_bytes < blocks->owned_bytes && disk_size_of(file.fd).total_bytes > 0;
+}
+
+int in_place_prepare(int fd, uint64_t bytes)
+{
+    uint64_t step = DATA_FILE_STEP_BYTES;
+    uint64_t end = roundup(bytes, step) + step;
+    struct stat file;
+    if (fstat(fd, &file) != 0)
+        return errno;
+    if (excess(end, (uint64_t)file.st_blocks * DEV_BSIZE) > disk_size_of(fd).free_bytes)
+        return ENOSPC;
+    /* Each step is a call of its own, because btrfs can free the blocks of one call only together.
+     */
+    int code = 0;
+    for (uint64_t at = 0; code == 0 && at < end; at += step)
+        code = allocate(fd, at, at + step);
+    return code;
+}

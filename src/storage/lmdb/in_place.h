@@ -1,0 +1,37 @@
+/* in_place.h - holds disk space for a store on a file system that overwrites blocks in place, such
+ * as ext4.  This is the first of the two strategies of allocation.h.
+ *
+ * On such a file system, writing to a block that a file already has cannot fail for lack of space.
+ * So the data file itself holds the space: fallocate gives it blocks ahead of LMDB's writes, from
+ * its start and without holes.  The file never gives a block back. */
+#ifndef STORAGE_LMDB_IN_PLACE_H
+#define STORAGE_LMDB_IN_PLACE_H
+
+#include <lmdb.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+/* Only the store's writer thread changes these fields.  The event loop reads them. */
+struct in_place {
+    atomic_uint_fast64_t owned_bytes; /* The file has blocks from its start up to this offset. */
+    atomic_int refusal;               /* The errno of the last allocation, or 0 if it succeeded. */
+};
+
+/* Finds out how many blocks a newly opened file has, and fills its holes if the disk has space. */
+void in_place_start(struct in_place *blocks, MDB_env *env, uint64_t step_bytes);
+
+/* Allocates blocks up to the offset `bytes`, rounded up to whole steps, provided that
+ * `disk_left_bytes` of the disk stay free.  Otherwise only sets `refusal`. */
+void in_place_grow(struct in_place *blocks, MDB_env *env, uint64_t step_bytes, uint64_t bytes,
+                   uint64_t disk_left_bytes);
+
+/* Returns true if fallocate has reported success without giving the file blocks, as on ZFS.  This
+ * strategy is useless on such a file system. */
+bool in_place_is_ineffective(const struct in_place *blocks, MDB_env *env);
+
+/* Allocates `bytes` and one more step for a new file that will replace a store's file.  Returns 0,
+ * or the errno of the refusal. */
+int in_place_prepare(int fd, uint64_t bytes);
+
+#endif
