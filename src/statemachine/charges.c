@@ -61,13 +61,15 @@ static bool adds_rights(const struct command *command)
 /* Its rows outside the tables of keys. */
 static uint64_t rows_charge(const struct command *command)
 {
-    uint64_t leases = command->type == COMMAND_SET_LEASE;
-    struct lease_info lease;
     if (adds_rights(command))
         return state_row_charge(TABLE_AUTH, 1 + IDENTITY_NAME_MAX, command->subject.size);
-    if (command->type == COMMAND_IMPORT && command->import.action == IMPORT_SET_LEASES)
-        for (struct slice items = command->import.items; import_next_lease(&items, &lease);)
+    uint64_t leases = command->type == COMMAND_SET_LEASE ? 1 : 0;
+    if (command->type == COMMAND_IMPORT && command->import.action == IMPORT_SET_LEASES) {
+        struct slice items = command->import.items;
+        struct lease_info lease;
+        while (import_next_lease(&items, &lease))
             leases++;
+    }
     return leases * state_row_charge(TABLE_LEASES, LEASE_ID_SIZE, LEASE_ROW_SIZE);
 }
 
@@ -105,10 +107,13 @@ static bool has_branch_that_only_deletes(const struct command *command)
         if (type == KV_GUARD || type == KV_SKIP) {
             if (deletes && !puts)
                 return true;
-            deletes = puts = false;
+            deletes = false;
+            puts = false;
         }
-        deletes |= type == KV_DELETE || type == KV_POP;
-        puts |= type == KV_SET || type == KV_ADD || type == KV_APPEND;
+        if (type == KV_DELETE || type == KV_POP)
+            deletes = true;
+        if (type == KV_SET || type == KV_ADD || type == KV_APPEND)
+            puts = true;
     }
     return deletes && !puts;
 }
@@ -152,7 +157,7 @@ static uint64_t delete_overdraft(const struct statemachine *sm)
 static enum err check_charge_limit(struct statemachine *sm, uint64_t charge, uint64_t overdraft)
 {
     uint64_t total = sm->mvcc.charged + charge;
-    if (charge == 0 || total <= sm->charge_limit || total - sm->charge_limit <= overdraft)
+    if (charge == 0 || excess(total, sm->charge_limit) <= overdraft)
         return OK;
     sm->needed_bytes = total - sm->applied_charged;
     return ERR_NO_SPACE;

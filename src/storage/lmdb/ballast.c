@@ -117,12 +117,16 @@ static bool remove_and_sync(const char *path)
 
 uint64_t ballast_shrink(const char *path, uint64_t bytes, uint64_t piece_bytes)
 {
-    uint64_t before = ballast_bytes(path), target = bytes / piece_bytes * piece_bytes;
+    uint64_t before = ballast_bytes(path);
+    uint64_t target = bytes / piece_bytes * piece_bytes;
     while (lmdb_is_disk_full(shorten(path, target)) && remove_and_sync(path)) {
         int code = ballast_create(path);
         uint64_t made = 0;
-        while (code == 0 && made < target && (code = append_piece(path, piece_bytes)) == 0)
-            made += piece_bytes;
+        while (code == 0 && made < target) {
+            code = append_piece(path, piece_bytes);
+            if (code == 0)
+                made += piece_bytes;
+        }
         /* If even the smaller ballast does not fit, the file system is full again.  The next round
          * gives up one more piece, which leaves space for the caller's write. */
         if (code != 0)

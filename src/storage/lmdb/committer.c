@@ -33,10 +33,12 @@
 static void add_unlisted(void *arg, uint64_t page)
 {
     struct committer *committer = arg;
-    size_t n = committer->n_unlisted++;
-    if ((n & (n - 1)) == 0) /* full at each power of two */
+    size_t n = committer->n_unlisted;
+    bool is_zero_or_power_of_two = (n & (n - 1)) == 0;
+    if (is_zero_or_power_of_two) /* full at each power of two */
         committer->unlisted = memory_grow(committer->unlisted, 2 * n + 1, sizeof(size_t));
     committer->unlisted[n] = page;
+    committer->n_unlisted++;
 }
 
 /* Reads the whole file, but only if its pages do not add up.  The first two are LMDB's headers. */
@@ -45,11 +47,13 @@ static void find_unlisted(struct committer *committer, uint64_t used_bytes)
     const struct page_visitor visitor = { .unlisted = add_unlisted, .arg = committer };
     MDB_env *env = committer->env;
     MDB_envinfo info;
-    uint64_t listed = lmdb_count_freed(loop_reader_begin(env), &(size_t){ 0 });
+    size_t last_counted = 0;
+    uint64_t listed = lmdb_count_freed(loop_reader_begin(env), &last_counted);
     loop_reader_end(env);
     mdb_env_info(env, &info);
-    if (LMDB_META_PAGES + used_bytes / lmdb_page_bytes(env) + listed <= info.me_last_pgno &&
-        pages_check(lmdb_fd(env), &visitor) == ERR_CORRUPT)
+    uint64_t known_pages = LMDB_META_PAGES + used_bytes / lmdb_page_bytes(env) + listed;
+    uint64_t all_pages = info.me_last_pgno + 1;
+    if (known_pages < all_pages && pages_check(lmdb_fd(env), &visitor) == ERR_CORRUPT)
         lmdb_txn_panic(env, MDB_CORRUPTED, committer->name);
 }
 
@@ -83,17 +87,22 @@ struct effect {
     bool was_refused; /* by allocation_begin_write */
 };
 
+/* Returns the size of the row in which the commit will list the numbers of the freed pages. */
+static uint64_t free_list_bytes(MDB_txn *txn)
+{
+    return lmdb_private_count_freed(txn) * sizeof(size_t);
+}
+
 static struct effect measure(const struct committer *committer, MDB_txn *txn)
 {
     MDB_dbi all[ENV_DBS_MAX]; /* after LMDB's own two; those that are not open count as empty */
     for (MDB_dbi i = 0; i < ENV_DBS_MAX; i++)
         all[i] = LMDB_RESERVED_HANDLES + i;
-    uint64_t used = lmdb_used_bytes(txn, all, ENV_DBS_MAX), n = lmdb_private_count_freed(txn);
-    uint64_t freed = n * lmdb_page_bytes(committer->env);
+    uint64_t used = lmdb_used_bytes(txn, all, ENV_DBS_MAX);
+    uint64_t freed = lmdb_private_count_freed(txn) * lmdb_page_bytes(committer->env);
     /* Each written page either adds to the pages in use, or replaces a freed page. */
-    return (struct effect){ used, freed,
-                            excess(used + freed, committer->used_bytes) + n * sizeof(size_t),
-                            false };
+    uint64_t written = excess(used + freed, committer->used_bytes) + free_list_bytes(txn);
+    return (struct effect){ .used_bytes = used, .freed_bytes = freed, .written_bytes = written };
 }
 
 static bool begin_write(struct committer *committer, struct lmdb_txn *txn, struct effect *effect)
@@ -112,13 +121,20 @@ static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
     MDB_env *env = committer->env;
     MDB_envinfo info;
     mdb_env_info(env, &info);
-    uint64_t page = lmdb_page_bytes(env), end = lmdb_private_end_page(txn->txn) * page;
-    uint64_t list = lmdb_private_count_freed(txn->txn) * sizeof(size_t);
+    uint64_t page = lmdb_page_bytes(env);
+    uint64_t end = lmdb_private_end_page(txn->txn) * page;
     uint64_t tail = allocation_step_bytes(&committer->allocation, env);
-    uint64_t owned = allocation_grow(&committer->allocation, env, end + list + tail,
-                                     attempt < ATTEMPT_ALL_SPACE ? DISK_RESERVE_BYTES : 0);
+    uint64_t wanted = end + free_list_bytes(txn->txn) + tail;
+    uint64_t disk_left_bytes = attempt < ATTEMPT_ALL_SPACE ? DISK_RESERVE_BYTES : 0;
+    uint64_t owned = allocation_grow(&committer->allocation, env, wanted, disk_left_bytes);
     bool grows = end > (info.me_last_pgno + 1) * page;
-    if (end > owned || (used > 0 && (grows ? end : used) + tail > owned)) {
+    /* An earlier commit that freed space may have moved the file's end into the tail.  A
+     * transaction that does not move the end further only has to leave as many bytes unused as the
+     * tail has. */
+    uint64_t occupied = grows ? end : used;
+    bool may_take_tail = used == 0;
+    bool takes_tail = occupied + tail > owned;
+    if (end > owned || (takes_tail && !may_take_tail)) {
         lmdb_txn_fail(txn, MDB_MAP_FULL);
         return;
     }
@@ -142,8 +158,21 @@ static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
 /* The count proves that only if it includes LMDB's flushes.  In doubt, one is made to find out. */
 static bool no_flush_has_begun(MDB_env *env, uint64_t count_before)
 {
-    return paced_flush_count() == count_before &&
-           (count_before > 0 || (mdb_env_sync(env, 1) == 0 && paced_flush_count() > 0));
+    if (paced_flush_count() != count_before)
+        return false;
+    if (count_before > 0)
+        return true;
+    return mdb_env_sync(env, 1) == 0 && paced_flush_count() > 0;
+}
+
+/* Returns true if `txn` has failed only for lack of space, and has left the file as it was. */
+static bool may_be_retried(MDB_env *env, const struct lmdb_txn *txn, uint64_t flushes_before)
+{
+    if (txn->code == MDB_MAP_FULL)
+        return true;
+    if (!lmdb_is_disk_full(txn->code))
+        return false;
+    return !txn->committing || no_flush_has_begun(env, flushes_before);
 }
 
 /* Returns the ended transaction.  Even beginning one takes space, for the lock file. */
@@ -160,10 +189,7 @@ static struct lmdb_txn try_once(struct committer *committer, enum attempt attemp
     uint64_t used = build(arg, &txn, attempt);
     if (txn.code == 0)
         commit_if_it_fits(committer, &txn, used, attempt, effect);
-    bool may_wait = txn.code == MDB_MAP_FULL ||
-                    (lmdb_is_disk_full(txn.code) &&
-                     (!txn.committing || no_flush_has_begun(committer->env, flushes)));
-    if (txn.code != 0 && !may_wait)
+    if (txn.code != 0 && !may_be_retried(committer->env, &txn, flushes))
         lmdb_txn_panic(committer->env, txn.code, committer->name);
     return txn;
 }
@@ -173,12 +199,13 @@ static struct lmdb_txn try_once(struct committer *committer, enum attempt attemp
 static struct lmdb_txn try_commit(struct committer *committer, enum attempt attempt,
                                   committer_build_fn *build, void *arg)
 {
+    enum { RETRIES_MAX = 3 };
     struct allocation *allocation = &committer->allocation;
     struct effect effect;
     struct lmdb_txn txn = try_once(committer, attempt, build, arg, &effect);
-    for (int retries = 0; retries < 3 && lmdb_is_disk_full(txn.code); retries++) {
-        if (!allocation_make_space(allocation, committer->env, effect.written_bytes,
-                                   effect.was_refused ? 0 : txn.code))
+    for (int retries = 0; retries < RETRIES_MAX && lmdb_is_disk_full(txn.code); retries++) {
+        int write_error = effect.was_refused ? 0 : txn.code;
+        if (!allocation_make_space(allocation, committer->env, effect.written_bytes, write_error))
             break;
         txn = try_once(committer, attempt, build, arg, &effect);
     }
@@ -224,8 +251,10 @@ bool committer_write(struct committer *committer, enum attempt first, committer_
 {
     struct lmdb_txn txn = { .code = MDB_MAP_FULL };
     committer->commit_us = 0;
-    for (; !committer->blocked && txn.code != 0 && first < ATTEMPT_ALL_SPACE; first++)
-        txn = try_commit(committer, first, build, arg);
+    /* The cheap attempts have already failed for a write that is blocked. */
+    enum attempt attempt = committer->blocked ? ATTEMPT_ALL_SPACE : first;
+    for (; txn.code != 0 && attempt < ATTEMPT_ALL_SPACE; attempt++)
+        txn = try_commit(committer, attempt, build, arg);
     if (txn.code != 0) {
         committer_release_pages(committer);
         txn = try_commit(committer, ATTEMPT_ALL_SPACE, build, arg);

@@ -6,6 +6,7 @@
 #include "lmdb_env.h"
 #include "loop_reader.h"
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/log.h>
 
 #include <lmdb.h>
@@ -41,13 +42,15 @@ size_t pinned_pages_oldest_read(MDB_env *env)
 static void name_pinning_process(struct pinned_pages *pinned, MDB_env *env, long id, uint64_t used,
                                  struct store_space *out)
 {
-    uint64_t capacity = out->allocated_bytes +
-                        MIN(store_usable_disk_bytes(out), out->limit_bytes - out->allocated_bytes);
-    bool pins_half = used + 2 * out->pinned_bytes >= capacity; /* of the unused space */
     if (id != pinned->pinning_id && reader_find_process(env, id, &pinned->pinning_pid))
         pinned->pinning_id = id;
     out->pinned_by = pinned->pinning_pid;
-    if (id != pinned->pinning_id || out->pinned_by != 0 || !pins_half || pinned->logged)
+
+    uint64_t growth = MIN(store_usable_disk_bytes(out), out->limit_bytes - out->allocated_bytes);
+    uint64_t unused = excess(out->allocated_bytes + growth, used);
+    bool pins_half_of_unused = 2 * out->pinned_bytes >= unused;
+    bool is_in_other_container = id == pinned->pinning_id && out->pinned_by == 0;
+    if (!is_in_other_container || !pins_half_of_unused || pinned->logged)
         return;
     pinned->logged = true;
     log_warn("a process in another container is reading the data directory and pinning free pages; "
