@@ -1,13 +1,20 @@
-/* charges.c - enforces the charge limit and the quota (docs/internals/STORAGE.md, "Space").
+/* charges.c - refuses the writes that would exceed the charge limit or the quota
+ * (docs/internals/SPACE.md).
  *
- * Everything here is replicated, so each node refuses the same writes.  A program is checked at
- * each put, and rolled back.  Other commands have no undo, and are checked before they begin.
+ * A *charge* is the most that a write can add to the state's file.  The state has the running total
+ * of all charges.  The *charge limit* is the total up to which a majority has promised space.  The
+ * quota limits the size of the live keys and values.  All these numbers are replicated, so each
+ * node refuses the same writes.
+ *
+ * A program, which is a list of operations on keys, is checked at each put, and rolled back if the
+ * put does not fit.  Other commands cannot be rolled back, so they are checked before they begin.
  *
  * A delete has no charge, because the put that created the key has paid for it.  But emptying a
  * full store needs two kinds of small writes: the stored result of a delete that has an idempotency
- * key, and the claim that a worker takes on a job before it deletes that job.  These writes may
- * exceed the limits by an *overdraft*.  Every overdraft is bounded by space that the members keep
- * in reserve, because a member whose file is really full could not apply any delete. */
+ * key, and the *claim*, a key that marks a queue's job as taken until its worker deletes it.  These
+ * writes may exceed the limits by an *overdraft*.  Every overdraft is bounded by space that the
+ * members keep in reserve, because a member whose file is really full could not apply any
+ * delete. */
 #include "mvcc/mvcc.h"
 #include "mvcc/rows.h"
 #include "statemachine_private.h"
@@ -30,24 +37,26 @@
 #include <holdfast/statemachine.h>
 
 enum {
-    /* Any stored result may exceed the charge limit by this much.  The fixed overdrafts come out of
-     * the pages that every member reserves (STATE_RESERVE_PAGES). */
+    /* The result that is stored for any idempotency key may exceed the charge limit by this much.
+     * The space comes out of the pages that every member reserves (STATE_RESERVE_PAGES). */
     RESULT_OVERDRAFT_BYTES = 512 * 1024,
-    /* Requests that change nothing can use up the overdraft above, so deletes have a larger one. */
+    /* The result of a command that changes keys may exceed the limit by this larger amount, so that
+     * requests which change nothing cannot use up the space that deletes need. */
     DELETE_OVERDRAFT_BYTES = 768 * 1024,
-    /* In addition, the members reserve the space of one result for each live key, up to this total.
-     * That is enough for tens of thousands of results that no client acknowledges. */
+    /* For such results the members also reserve the space of one result for each live key, up to
+     * this total.  That is enough for tens of thousands of results that no client acknowledges. */
     RESULT_RESERVE_BYTES_MAX = 6 * 1024 * 1024,
-    /* How far claims may exceed the quota, and the overdraft of deletes. */
+    /* A worker's claim on a job may exceed the quota by this much.  It may exceed the charge limit
+     * by this much more than the result of a delete may. */
     CLAIM_OVERDRAFT_BYTES = 256 * 1024,
 
-    /* The charge limit can fall far below the total that is charged, as when a full member is
-     * needed for the majority.  A result is stored even then, if all results together stay below
-     * this size. */
+    /* The charge limit can fall far below the total that is already charged, as when a full member
+     * becomes necessary for the majority.  A result is stored even then, as long as all stored
+     * results together stay below this size. */
     RESULTS_ALWAYS_STORED_BYTES = 256 * 1024,
 };
 
-/* ---- what a command costs */
+/* ---- the charge of a command */
 
 static bool adds_rights(const struct command *command)
 {
@@ -58,7 +67,8 @@ static bool adds_rights(const struct command *command)
     return command->type == COMMAND_SET_ROLE || command->type == COMMAND_SET_TOKEN;
 }
 
-/* Its rows outside the tables of keys. */
+/* Returns the charge for the rows that the command writes other than keys: roles, tokens and
+ * leases. */
 static uint64_t rows_charge(const struct command *command)
 {
     if (adds_rights(command))
@@ -73,8 +83,9 @@ static uint64_t rows_charge(const struct command *command)
     return leases * state_row_charge(TABLE_LEASES, LEASE_ID_SIZE, LEASE_ROW_SIZE);
 }
 
-/* Assumes that each put creates its key, and that all branches run.  The claims of pops are left
- * out, because they have an overdraft. */
+/* Returns an estimate of how much the command adds to the state.  It assumes that each put creates
+ * its key, and that all branches of a transaction run.  It leaves out the claims that pops create,
+ * because those may exceed the limits. */
 static struct growth growth_of(const struct command *command)
 {
     struct growth all = { .charge = rows_charge(command) };
@@ -88,6 +99,7 @@ static struct growth growth_of(const struct command *command)
     if (command->type != COMMAND_IMPORT || command->import.action == IMPORT_SET_LEASES)
         return all;
     for (struct slice items = command->import.items; kv_items_next(&items, &item);) {
+        /* Version 0 marks an imported delete, which has no charge. */
         if (item.version == 0)
             continue;
         growth_add_put(&all, item.key.size, NULL, item.value.size, item.lease != 0);
@@ -97,8 +109,8 @@ static struct growth growth_of(const struct command *command)
     return all;
 }
 
-/* Whether some branch of a program deletes keys and puts none.  Guards and skips separate the
- * branches. */
+/* Returns true if some branch of a transaction deletes keys and puts none.  In the list of
+ * operations, a KV_GUARD or a KV_SKIP begins a new branch. */
 static bool has_branch_that_only_deletes(const struct command *command)
 {
     bool deletes = false, puts = false;
@@ -118,8 +130,10 @@ static bool has_branch_that_only_deletes(const struct command *command)
     return deletes && !puts;
 }
 
-/* The leader of a full cluster refuses a command that has an expected charge.  A transaction such
- * as "delete the key if it exists, else create it" must get its chance to take the first branch. */
+/* The leader of a full cluster refuses every command whose expected charge is above 0.  So the
+ * charge is 0 for a retry that only returns a stored result.  It is also 0 for a transaction such
+ * as "delete the key if it exists, else create it", which must get its chance to take the first
+ * branch. */
 uint64_t statemachine_expected_charge(const struct statemachine *sm, const struct command *command)
 {
     if (idempotency_has_result(sm, command) || has_branch_that_only_deletes(command))
@@ -127,8 +141,10 @@ uint64_t statemachine_expected_charge(const struct statemachine *sm, const struc
     return growth_of(command).charge;
 }
 
-/* ---- overdrafts */
+/* ---- overdrafts: by how much small writes may exceed the limits */
 
+/* Returns the largest size of a stored result for `ops` operations that return `value_bytes` of
+ * values. */
 static size_t result_size_max(uint32_t ops, size_t value_bytes)
 {
     return (1 + (size_t)ops) * RESULT_HEAD_BYTES + value_bytes;
@@ -139,31 +155,35 @@ static uint64_t result_charge(size_t size)
     return state_row_charge(TABLE_IDEMPOTENCY, IDEMPOTENCY_ROW_KEY_MAX, size);
 }
 
-/* The space that each member keeps for the results of deleting this many keys one by one. */
+/* Returns the space that each member keeps for the stored results of deleting `keys` keys one by
+ * one. */
 static uint64_t result_reserve(uint64_t keys)
 {
     return min_u64(keys * result_charge(result_size_max(1, 0)), RESULT_RESERVE_BYTES_MAX);
 }
 
-/* For the result of a command that changes keys.  The amount depends on the keys before
- * the entry, so that it stays the same while a program runs. */
+/* Returns by how much the stored result of a command that changes keys may exceed the charge limit.
+ * The amount depends on the number of keys before the entry, so it does not shrink while the entry
+ * deletes keys. */
 static uint64_t delete_overdraft(const struct statemachine *sm)
 {
     return DELETE_OVERDRAFT_BYTES + result_reserve(sm->applied_keys);
 }
 
-/* ---- checks */
+/* ---- checks while an entry is applied */
 
 static enum err check_charge_limit(struct statemachine *sm, uint64_t charge, uint64_t overdraft)
 {
     uint64_t total = sm->mvcc.charged + charge;
     if (charge == 0 || excess(total, sm->charge_limit) <= overdraft)
         return OK;
+    /* The leader learns what the entry needed so far, and tries to raise the limit by that much. */
     sm->needed_bytes = total - sm->applied_charged;
     return ERR_NO_SPACE;
 }
 
-/* Above the quota, a put is allowed if the data does not grow. */
+/* Even above the quota, a put is allowed if it does not grow the data, or if its entry has already
+ * deleted as much as the put adds. */
 static bool exceeds_quota(const struct statemachine *sm, struct growth growth, uint64_t overdraft)
 {
     uint64_t data = sm->mvcc.data_bytes + (uint64_t)growth.data_bytes;
@@ -185,8 +205,9 @@ enum err charges_check_claim(struct statemachine *sm, struct growth growth)
     return check_charge_limit(sm, growth.charge, delete_overdraft(sm) + CLAIM_OVERDRAFT_BYTES);
 }
 
-/* ERR_KEYS_FULL says that the result does not fit.  The client libraries then send the command
- * without its idempotency key, so a delete works however many results are stored. */
+/* Checks that a result of `size` bytes can be stored for the entry's idempotency key, if it has
+ * one.  If not, returns ERR_KEYS_FULL.  The client libraries then send the command again without
+ * its key, so a delete works however many results are stored. */
 static enum err check_result(struct statemachine *sm, size_t size, uint64_t overdraft)
 {
     if (sm->idempotency.key.size == 0 ||
@@ -196,8 +217,9 @@ static enum err check_result(struct statemachine *sm, size_t size, uint64_t over
     return check_charge_limit(sm, charge, overdraft) == OK ? OK : ERR_KEYS_FULL;
 }
 
-/* Assumes that the command will change keys; charges_end checks again if it has not.  The opposite
- * order could make a node roll back the delete of a million keys. */
+/* This check grants the larger overdraft of commands that change keys.  If the command then changes
+ * nothing, charges_end checks again with the smaller one.  Checking only afterwards could make a
+ * node roll back the delete of a million keys. */
 enum err charges_check_result(struct statemachine *sm, uint32_t ops, size_t value_bytes)
 {
     return check_result(sm, result_size_max(ops, value_bytes), delete_overdraft(sm));

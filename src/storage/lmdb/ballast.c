@@ -1,11 +1,13 @@
-/* ballast.c - allocates and releases the blocks of a ballast file.
+/* ballast.c - allocates and releases the blocks of a ballast, the file without useful contents that
+ * holds disk space for a store (ballast.h).
  *
- * Each piece is allocated by a call of its own, because btrfs frees the blocks of one call only all
- * together.
+ * Each piece of the file is allocated by a call of its own, because btrfs frees the blocks of one
+ * call only all together.
  *
- * Releasing must work when nothing else does.  Shortening a file writes metadata, and btrfs refuses
- * that once a quota or its space for metadata is used up.  Removing a file is always allowed.  So a
- * ballast that cannot be shortened is removed, and made again with the smaller size. */
+ * Releasing blocks must work when nothing else does.  Shortening a file writes metadata, and btrfs
+ * refuses that once a quota or its space for metadata is used up.  Removing a file is always
+ * allowed.  So a ballast that cannot be shortened is removed, and made again with the smaller
+ * size. */
 #include "ballast.h"
 
 #include "../files.h"
@@ -26,7 +28,8 @@ struct ballast_size {
     uint64_t length, block_bytes;
 };
 
-/* Both numbers are 0 if the file does not exist. */
+/* Measures the ballast file in the directory `path`.  Both sizes are 0 if the file does not
+ * exist. */
 static struct ballast_size size_of(const char *path)
 {
     char name[ENV_PATH_MAX];
@@ -63,7 +66,8 @@ uint64_t ballast_bytes(const char *path)
     return size_of(path).length;
 }
 
-/* Returns 0 or an errno.  After a failure, the file may have a part of the piece. */
+/* Adds `piece_bytes` of allocated blocks to the end of the ballast file.  Returns 0 or an errno.
+ * After a failure, the file may have a part of the piece. */
 static int append_piece(const char *path, uint64_t piece_bytes)
 {
     int fd = open_or_create(path);
@@ -93,7 +97,8 @@ int ballast_grow(const char *path, uint64_t piece_bytes)
     return code;
 }
 
-/* Returns 0 or an errno.  Needs no descriptor, so it also works in a process that has none left. */
+/* Truncates the ballast file to `length`, and returns 0 or an errno.  It opens no descriptor, so it
+ * also works in a process that has none left. */
 static int shorten(const char *path, uint64_t length)
 {
     char name[ENV_PATH_MAX];
@@ -102,7 +107,8 @@ static int shorten(const char *path, uint64_t length)
     return truncate(name, (off_t)length) == 0 ? 0 : errno;
 }
 
-/* btrfs makes the blocks available only with its next commit, which syncfs forces. */
+/* Removes the ballast file, and returns true on success.  btrfs makes the freed blocks available
+ * only with its next commit, so syncfs forces one. */
 static bool remove_and_sync(const char *path)
 {
     int code = 0;

@@ -1,14 +1,19 @@
-/* committer.c - measures a finished transaction, allocates its blocks, and limits LMDB to those
- * during the commit.  LMDB finds all pages before it writes the first, so a lack of space is
- * MDB_MAP_FULL, unless the file system copies on write.  Then writing the pages can fail.  That has
- * changed only free pages, so the transaction may be tried again.  But LMDB returns the same code
- * for a failed flush or header, which must end the process; the count of flushes tells them apart.
+/* committer.c - commits an LMDB transaction only if the disk has the blocks for it.
  *
- * LMDB lists the pages that a commit frees in one row, which needs adjacent pages if they are more
- * than about 500.  The tail provides those, but in a file that cannot grow it wears out: once used,
- * its pages are reused like all others.  The last attempt therefore leaves the freed pages out, and
- * small commits list them right afterwards.  After a crash in between, the next start finds them.
- */
+ * The committer measures the finished transaction, allocates its blocks, and limits LMDB to those
+ * blocks during the commit.  LMDB finds a place for every page before it writes the first one.  So
+ * a lack of space shows as MDB_MAP_FULL while nothing is written yet, and the transaction can wait.
+ *
+ * On a copy-on-write file system, writing the pages can still fail.  Such a failure has changed
+ * only free pages, so the transaction can wait as well.  A failed fdatasync or header write must
+ * end the process, but LMDB returns the same error for those.  A count of the calls of fdatasync
+ * tells the two cases apart.
+ *
+ * A large delete has a further problem.  LMDB lists the pages that a commit frees in one row.  For
+ * more than about 500 pages, that row needs adjacent free pages, which a full file may lack.  So
+ * the last attempt commits without the list, and several small commits add the freed pages right
+ * afterwards.  Until then those pages are *unlisted*.  After a crash in between, the next start
+ * finds them by checking the whole file. */
 #include "committer.h"
 
 #include "../lmdb_internals/lmdb_numbers.h"
@@ -35,13 +40,14 @@ static void add_unlisted(void *arg, uint64_t page)
     struct committer *committer = arg;
     size_t n = committer->n_unlisted;
     bool is_zero_or_power_of_two = (n & (n - 1)) == 0;
-    if (is_zero_or_power_of_two) /* full at each power of two */
+    if (is_zero_or_power_of_two) /* The array doubles, so it is full at exactly these counts. */
         committer->unlisted = memory_grow(committer->unlisted, 2 * n + 1, sizeof(size_t));
     committer->unlisted[n] = page;
     committer->n_unlisted++;
 }
 
-/* Reads the whole file, but only if its pages do not add up.  The first two are LMDB's headers. */
+/* Finds the free pages that a crash has kept out of LMDB's free list.  That takes a check of the
+ * whole file, so it is done only if the file has more pages than are in use or listed. */
 static void find_unlisted(struct committer *committer, uint64_t used_bytes)
 {
     const struct page_visitor visitor = { .unlisted = add_unlisted, .arg = committer };
@@ -81,10 +87,11 @@ static void withhold_freed_pages(struct committer *committer, MDB_txn *txn)
         add_unlisted(committer, lmdb_private_take_freed(txn));
 }
 
-/* What a transaction does to the file. */
+/* What a transaction does to the file if it is committed. */
 struct effect {
+    /* The sizes of the pages that are in use afterwards, that are freed, and that are written. */
     uint64_t used_bytes, freed_bytes, written_bytes;
-    bool was_refused; /* by allocation_begin_write */
+    bool was_refused; /* True if the write did not begin, because the disk lacked free blocks. */
 };
 
 /* Returns the size of the row in which the commit will list the numbers of the freed pages. */
@@ -95,7 +102,9 @@ static uint64_t free_list_bytes(MDB_txn *txn)
 
 static struct effect measure(const struct committer *committer, MDB_txn *txn)
 {
-    MDB_dbi all[ENV_DBS_MAX]; /* after LMDB's own two; those that are not open count as empty */
+    /* These are the handles of all databases that the store can have.  A handle that is not open
+     * counts as an empty database. */
+    MDB_dbi all[ENV_DBS_MAX];
     for (MDB_dbi i = 0; i < ENV_DBS_MAX; i++)
         all[i] = LMDB_RESERVED_HANDLES + i;
     uint64_t used = lmdb_used_bytes(txn, all, ENV_DBS_MAX);
@@ -105,6 +114,8 @@ static struct effect measure(const struct committer *committer, MDB_txn *txn)
     return (struct effect){ .used_bytes = used, .freed_bytes = freed, .written_bytes = written };
 }
 
+/* Claims the disk blocks for `effect->written_bytes`.  If the disk lacks them, makes `txn` fail
+ * with ENOSPC and returns false. */
 static bool begin_write(struct committer *committer, struct lmdb_txn *txn, struct effect *effect)
 {
     effect->was_refused =
@@ -114,7 +125,8 @@ static bool begin_write(struct committer *committer, struct lmdb_txn *txn, struc
     return !effect->was_refused;
 }
 
-/* Ends `txn`.  `used`: the result of committer_build_fn. */
+/* Commits `txn`, or makes it fail if the file cannot get the blocks for it.  `used` is the value
+ * that the committer_build_fn has returned. */
 static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn, uint64_t used,
                               enum attempt attempt, struct effect *effect)
 {
@@ -128,9 +140,9 @@ static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
     uint64_t disk_left_bytes = attempt < ATTEMPT_ALL_SPACE ? DISK_RESERVE_BYTES : 0;
     uint64_t owned = allocation_grow(&committer->allocation, env, wanted, disk_left_bytes);
     bool grows = end > (info.me_last_pgno + 1) * page;
-    /* An earlier commit that freed space may have moved the file's end into the tail.  A
-     * transaction that does not move the end further only has to leave as many bytes unused as the
-     * tail has. */
+    /* The tail is the last step of the allocated blocks, which only transactions that free space
+     * may use.  One of those may already have moved the file's end into the tail.  So a transaction
+     * that does not move the end only has to leave as many bytes unused as the tail has. */
     uint64_t occupied = grows ? end : used;
     bool may_take_tail = used == 0;
     bool takes_tail = occupied + tail > owned;
@@ -141,7 +153,9 @@ static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
     *effect = measure(committer, txn->txn);
     if (!begin_write(committer, txn, effect))
         return;
-    if (grows || attempt == ATTEMPT_FREE_LATER) /* only listed pages may lie beyond the length */
+    /* LMDB never writes a page that a transaction has both added and freed.  Such a page may lie
+     * beyond the file's length only if it is in the free list, or the file would look truncated. */
+    if (grows || attempt == ATTEMPT_FREE_LATER)
         allocation_lengthen(&committer->allocation, env, end);
     size_t unlisted_before = committer->n_unlisted;
     if (attempt == ATTEMPT_FREE_LATER)
@@ -155,7 +169,9 @@ static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
     allocation_end_write();
 }
 
-/* The count proves that only if it includes LMDB's flushes.  In doubt, one is made to find out. */
+/* Returns true if it is certain that LMDB has not called fdatasync since paced_flush_count returned
+ * `count_before`.  A count of 0 could also mean that LMDB's calls bypass our counting wrapper.  In
+ * that case one call is forced, to see whether it is counted. */
 static bool no_flush_has_begun(MDB_env *env, uint64_t count_before)
 {
     if (paced_flush_count() != count_before)
@@ -165,7 +181,8 @@ static bool no_flush_has_begun(MDB_env *env, uint64_t count_before)
     return mdb_env_sync(env, 1) == 0 && paced_flush_count() > 0;
 }
 
-/* Returns true if `txn` has failed only for lack of space, and has left the file as it was. */
+/* Returns true if `txn` has failed only for lack of space, and has changed no page that is in
+ * use. */
 static bool may_be_retried(MDB_env *env, const struct lmdb_txn *txn, uint64_t flushes_before)
 {
     if (txn->code == MDB_MAP_FULL)
@@ -175,13 +192,15 @@ static bool may_be_retried(MDB_env *env, const struct lmdb_txn *txn, uint64_t fl
     return !txn->committing || no_flush_has_begun(env, flushes_before);
 }
 
-/* Returns the ended transaction.  Even beginning one takes space, for the lock file. */
+/* Builds the transaction, tries to commit it, and returns it with its error code.  Ends the process
+ * after any failure other than a lack of space. */
 static struct lmdb_txn try_once(struct committer *committer, enum attempt attempt,
                                 committer_build_fn *build, void *arg, struct effect *effect)
 {
     struct lmdb_txn txn = { 0 };
     uint64_t flushes = paced_flush_count();
     *effect = (struct effect){ 0 };
+    /* Beginning a transaction writes to LMDB's lock file, which can need a new block too. */
     if (!begin_write(committer, &txn, effect))
         return txn;
     lmdb_txn_begin(&txn, committer->env);
@@ -194,8 +213,9 @@ static struct lmdb_txn try_once(struct committer *committer, enum attempt attemp
     return txn;
 }
 
-/* Tries again as long as that releases blocks: before it begins, before it writes, and after a
- * failed write. */
+/* Calls try_once, and repeats that while the disk is full and the store can release blocks.  Space
+ * can be missing at three points, hence three retries: when the transaction begins, before its
+ * pages are written, and while they are written. */
 static struct lmdb_txn try_commit(struct committer *committer, enum attempt attempt,
                                   committer_build_fn *build, void *arg)
 {
@@ -217,19 +237,23 @@ static struct lmdb_txn try_commit(struct committer *committer, enum attempt atte
     return txn;
 }
 
-/* Half a page of page numbers, because the commit itself frees more pages. */
+/* Returns how many unlisted pages one commit adds to LMDB's free list.  Their numbers fill at most
+ * half a page, because the commit frees further pages itself, and the whole list must fit in one
+ * page. */
 static size_t pages_to_list(const struct committer *committer)
 {
     return MIN(committer->n_unlisted, lmdb_page_bytes(committer->env) / 2 / sizeof(size_t));
 }
 
+/* A committer_build_fn that changes no data, and adds some unlisted pages to LMDB's free list. */
 static uint64_t build_release(void *arg, struct lmdb_txn *txn, enum attempt attempt)
 {
     const struct committer *committer = arg;
     struct slice unused = slice_text("-");
     (void)attempt;
     MDB_dbi root = lmdb_txn_database(txn, NULL, 0);
-    lmdb_txn_put(txn, root, unused, unused); /* LMDB skips a commit that has touched no page */
+    /* LMDB skips a commit that has touched no page, so a row is written and deleted again. */
+    lmdb_txn_put(txn, root, unused, unused);
     lmdb_txn_delete(txn, root, unused);
     for (size_t i = pages_to_list(committer); txn->code == 0 && i > 0; i--)
         lmdb_private_add_freed(txn->txn, committer->unlisted[committer->n_unlisted - i]);
@@ -251,7 +275,7 @@ bool committer_write(struct committer *committer, enum attempt first, committer_
 {
     struct lmdb_txn txn = { .code = MDB_MAP_FULL };
     committer->commit_us = 0;
-    /* The cheap attempts have already failed for a write that is blocked. */
+    /* While the store is blocked, the first two attempts have failed already, and are skipped. */
     enum attempt attempt = committer->blocked ? ATTEMPT_ALL_SPACE : first;
     for (; txn.code != 0 && attempt < ATTEMPT_ALL_SPACE; attempt++)
         txn = try_commit(committer, attempt, build, arg);
@@ -259,6 +283,8 @@ bool committer_write(struct committer *committer, enum attempt first, committer_
         committer_release_pages(committer);
         txn = try_commit(committer, ATTEMPT_ALL_SPACE, build, arg);
     }
+    /* If the changes fitted and only the commit failed, the list of freed pages is what lacks
+     * space. */
     if (txn.code == MDB_MAP_FULL && txn.committing)
         txn = try_commit(committer, ATTEMPT_FREE_LATER, build, arg);
     if (txn.code == 0)
@@ -275,7 +301,8 @@ bool committer_write(struct committer *committer, enum attempt first, committer_
 
 void committer_maintain(struct committer *committer)
 {
-    lmdb_release_readers(committer->env); /* the next write reports a failure */
+    /* Any error is ignored here, because the next write will report it. */
+    lmdb_release_readers(committer->env);
     allocation_maintain(&committer->allocation, committer->env);
     if (committer->n_unlisted > 0 ||
         allocation_wants_free_pages(&committer->allocation, committer->env))

@@ -1,4 +1,6 @@
-/* pinned_pages.c - finds the oldest reader, and counts the pages freed since it began. */
+/* pinned_pages.c - finds the oldest read transaction in LMDB's reader table, and counts the pages
+ * that have been freed since it began.  LMDB's free list has one row for each commit, so those
+ * pages are the ones in the rows from that transaction on. */
 #include "pinned_pages.h"
 
 #include "../lmdb_internals/page_access.h"
@@ -12,9 +14,12 @@
 #include <lmdb.h>
 #include <sys/param.h>
 
+/* The state of a search for the oldest read transaction. */
 struct readers {
-    MDB_env *env;  /* whose loop's reads are left out; or NULL */
-    size_t oldest; /* as in struct pinned_pages */
+    /* If this is not NULL, the event loop's own reads of this environment are ignored. */
+    MDB_env *env;
+    size_t oldest; /* The id of the oldest transaction found so far; 0 if none was found. */
+    /* The id that the process of that transaction has in the reader table. */
     long oldest_id;
 };
 
@@ -38,7 +43,9 @@ size_t pinned_pages_oldest_read(MDB_env *env)
     return readers.oldest;
 }
 
-/* The node can only name a process that has a pid in its namespace. */
+/* Sets `out->pinned_by` to the pid of the process that has `id` in the reader table.  A process in
+ * another container has no pid here, so the alarm could not name it.  Therefore a warning is logged
+ * early, when such a process pins half of the unused space. */
 static void name_pinning_process(struct pinned_pages *pinned, MDB_env *env, long id, uint64_t used,
                                  struct store_space *out)
 {
@@ -61,7 +68,9 @@ static void name_pinning_process(struct pinned_pages *pinned, MDB_env *env, long
 void pinned_pages_measure(struct pinned_pages *pinned, MDB_env *env, uint64_t used,
                           struct store_space *out)
 {
-    struct readers readers = { .env = env }; /* the loop's own read is about to end */
+    /* The event loop's own read ends within this iteration, so it does not count as pinning
+     * pages. */
+    struct readers readers = { .env = env };
     reader_table_visit(env, note_reader, &readers);
     if (readers.oldest != pinned->oldest) {
         pinned->oldest = readers.oldest;
@@ -72,7 +81,9 @@ void pinned_pages_measure(struct pinned_pages *pinned, MDB_env *env, uint64_t us
                      lmdb_path(env));
         pinned->logged = false;
     }
-    if (readers.oldest != 0) { /* pinned records do not change, so each is counted only once */
+    /* LMDB cannot change the free list's rows for pinned pages.  So only the rows that were added
+     * since the last call need to be counted. */
+    if (readers.oldest != 0) {
         pinned->pages += lmdb_count_freed(loop_reader_begin(env), &pinned->counted);
         loop_reader_end(env);
     }

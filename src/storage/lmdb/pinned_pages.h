@@ -1,8 +1,8 @@
-/* pinned_pages.h - the free pages that readers keep from being reused.  Loop thread.
+/* pinned_pages.h - measures the *pinned* pages of a store: free pages that LMDB cannot reuse yet.
  *
- * LMDB reuses a freed page only when no transaction reads a version that contains it.  A slow or
- * stopped reader therefore pins every page freed since it began.  So does a dead one, until its
- * slot in the reader table is cleared. */
+ * LMDB reuses a freed page only when no open read transaction can see that page.  So a slow or
+ * stopped reader pins every page that is freed after it began.  A dead reader does so too, until
+ * its slot in the reader table is cleared. */
 #ifndef STORAGE_LMDB_PINNED_PAGES_H
 #define STORAGE_LMDB_PINNED_PAGES_H
 
@@ -11,20 +11,25 @@
 #include <lmdb.h>
 #include <stddef.h>
 
-/* Zeroed for each new environment. */
+/* What pinned_pages_measure remembers between calls.  Zero it for each newly opened file. */
 struct pinned_pages {
-    size_t oldest;  /* the oldest transaction with a reader; 0: no readers */
-    size_t counted; /* the last transaction included in `pages` */
+    size_t oldest; /* The id of the oldest open read transaction; 0 if there is none. */
+    /* The id of the last write transaction whose freed pages are included in `pages`. */
+    size_t counted;
     uint64_t pages;
-    long pinning_id, pinning_pid; /* of the last other process that pinned pages */
-    bool logged;                  /* that it runs in another container */
+    /* The last other process that pinned pages: its id in the reader table, and its pid.  The pid
+     * is 0 if the process runs in another container. */
+    long pinning_id, pinning_pid;
+    bool logged; /* True after the warning about a reader in another container. */
 };
 
-/* Adds `pinned_bytes` and `pinned_by` to *out.  `used`: bytes of pages in use. */
+/* Sets `pinned_bytes` and `pinned_by` in *out, whose other fields must be filled in already.
+ * `used` is the size of the pages in use.  Call only on the event loop's thread. */
 void pinned_pages_measure(struct pinned_pages *pinned, MDB_env *env, uint64_t used,
                           struct store_space *out);
-/* Writer thread: the oldest transaction that is read, also by the loop.  Only the pages that
- * earlier ones have freed may change. */
+/* Returns the id of the oldest transaction that any reader has open, including the event loop.
+ * Pages that were freed before that transaction may be overwritten or discarded.  Call only on the
+ * store's writer thread. */
 size_t pinned_pages_oldest_read(MDB_env *env);
 
 #endif

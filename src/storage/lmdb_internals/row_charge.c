@@ -1,6 +1,12 @@
-/* row_charge.c - the space that a row of the state takes, from the way LMDB fills its pages.
+/* row_charge.c - computes the *charge* of a row: the most that the row adds to the pages in use in
+ * the state's file.  The charge is the row's size, plus its share of the space that LMDB leaves
+ * empty in pages, plus its share of the B-tree's branch pages.
  *
- * Unless noted, the figures are for pages of 4 KiB, because larger ones waste a smaller share. */
+ * For example, a row of 100 bytes that is appended to its table costs about 110, because LMDB fills
+ * those pages.  Inserted in the middle it costs about 220, because a split leaves pages half empty.
+ *
+ * The figures are for pages of 4 KiB.  They also hold for larger pages, which waste a smaller
+ * share. */
 #include <holdfast/row_charge.h>
 
 #include "../lmdb/long_keys.h"
