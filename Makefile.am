@@ -76,7 +76,8 @@ nobase_dist_doc_DATA = README.md HACKING.md NEWS docs/console.png docs/usage.png
 	docs/BACKUP_FORMAT.md docs/CLIENTS.md docs/ETCD.md docs/INSTALL.md docs/OPERATIONS.md docs/PERFORMANCE.md docs/UNDO.md docs/SECURITY.md \
 	docs/TWO_MACHINES.md docs/internals/HEALTH.md docs/internals/MODES.md docs/internals/WITNESS.md \
 	docs/ARCHITECTURE.md docs/internals/DIGESTS.md docs/internals/ETCD_API.md docs/internals/FAIRNESS.md docs/internals/MEMBERSHIP.md docs/internals/MVCC.md docs/internals/WORK.md \
-	docs/internals/PROTOCOL.md docs/internals/PROCESS.md docs/internals/RAFT.md docs/internals/REQUESTS.md docs/internals/STORAGE.md docs/internals/TESTING.md
+	docs/internals/PROTOCOL.md docs/internals/PROCESS.md docs/internals/RAFT.md docs/internals/REQUESTS.md docs/internals/TESTING.md \
+	docs/internals/SPACE.md docs/internals/STORAGE.md docs/internals/STORAGE_FORMATS.md
 exampledir = $(docdir)/examples
 dist_example_DATA = examples/holdfast-example.c
 pythonexampledir = $(exampledir)/python

@@ -4,7 +4,7 @@
  * A command is an optional header (command_header.h) and a body, whose first byte is its type.
  * This header has the types, the decoder for all of them, and the encoders of the simple ones.
  * The other encoders are in command_program.h, command_lease.h, command_auth.h and
- * command_import.h.  docs/internals/STORAGE.md has the layouts.
+ * command_import.h.  docs/internals/STORAGE_FORMATS.md has the layouts.
  *
  * Most commands are built from client input, so their encoders return NULL for arguments that
  * the decoder would reject.  node_submit refuses a write whose command is NULL.

@@ -2,7 +2,7 @@
  *
  * The leader encodes a record once, with a checksum.  The same bytes then travel in append
  * messages and are stored in every log, so that checksum protects the entry on all networks and
- * disks.  docs/internals/STORAGE.md has the layout.
+ * disks.  docs/internals/STORAGE_FORMATS.md has the layout.
  *
  * Decoders accept hostile bytes and never read past the end.  The slices that they return point
  * into their input. */

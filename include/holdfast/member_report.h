@@ -8,7 +8,7 @@
 
 /* What a member reports about its disk space.  Each write has a *charge*: an upper bound on the
  * bytes that it adds to a member's state file.  The leader admits only writes whose charges the
- * members can store (docs/internals/STORAGE.md, "Space"). */
+ * members can store (docs/internals/SPACE.md). */
 struct space_report {
     /* The member has allocated disk blocks for all writes until the sum of their charges reaches
      * this total. */

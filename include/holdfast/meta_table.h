@@ -1,6 +1,6 @@
 /* meta_table.h - the table `meta`, which both the log and the state have.  Its rows are readable
  * text, such as the term or the applied index.  This header names the rows that several modules
- * share, and docs/internals/STORAGE.md lists all of them. */
+ * share, and docs/internals/STORAGE_FORMATS.md lists all of them. */
 #ifndef HOLDFAST_META_TABLE_H
 #define HOLDFAST_META_TABLE_H
 

@@ -11,7 +11,8 @@
 #include <holdfast/limits.h>
 #include <holdfast/storage.h>
 
-/* Each table maps byte strings to byte strings.  docs/internals/STORAGE.md describes their rows. */
+/* Each table maps byte strings to byte strings.  docs/internals/STORAGE_FORMATS.md describes their
+ * rows. */
 enum state_table {
     TABLE_META, /* Rows of readable text, such as the applied index and the current revision. */
 

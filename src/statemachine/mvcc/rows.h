@@ -1,5 +1,6 @@
-/* rows.h - the rows of the multi-version tables, to bytes and back (docs/internals/STORAGE.md).
- * The store adds a checksum to each.  Decoders return false for anything that is not such a row. */
+/* rows.h - the rows of the multi-version tables, to bytes and back
+ * (docs/internals/STORAGE_FORMATS.md).  The store adds a checksum to each.  Decoders return false
+ * for anything that is not such a row. */
 #ifndef STATEMACHINE_MVCC_ROWS_H
 #define STATEMACHINE_MVCC_ROWS_H
 

@@ -36,9 +36,8 @@ static struct state_facts example_state(void)
 
 static struct log_facts example_log(void)
 {
-    return (struct log_facts){ .file = file_with(20, 24),
-                               .used_bytes = mib(6),
-                               .batch_bytes = mib(4) };
+    return (
+        struct log_facts){ .file = file_with(20, 24), .used_bytes = mib(6), .batch_bytes = mib(4) };
 }
 
 static uint64_t charge_of_new_key(size_t value_size)
@@ -96,25 +95,33 @@ static const struct {
     } expected;
 } STATES[] = {
     { "new data leaves 16 MiB of the disk, and a flush 8",
-      { 210, 24, LARGE_MAP, 190, 1, IN_PLACE }, { 905, 13, 35, true } },
+      { 210, 24, LARGE_MAP, 190, 1, IN_PLACE },
+      { 905, 13, 35, true } },
     { "the promise holds when another program fills the disk",
-      { 210, 0, LARGE_MAP, 190, 1, IN_PLACE }, { 905, 5, 19, true } },
+      { 210, 0, LARGE_MAP, 190, 1, IN_PLACE },
+      { 905, 5, 19, true } },
     { "after a refusal, the disk's free space does not count",
-      { 210, 24, LARGE_MAP, 190, 1, HAS_REFUSED }, { 905, 5, 19, true } },
-    { "the file cannot outgrow its map",
-      { 210, 24, 212, 190, 1, IN_PLACE }, { 905, 7, 21, true } },
+      { 210, 24, LARGE_MAP, 190, 1, HAS_REFUSED },
+      { 905, 5, 19, true } },
+    { "the file cannot outgrow its map", { 210, 24, 212, 190, 1, IN_PLACE }, { 905, 7, 21, true } },
     { "pinned pages count as used, and can push the limit below the charges",
-      { 210, 24, LARGE_MAP, 190, 12, IN_PLACE }, { 894, 2, 24, true } },
+      { 210, 24, LARGE_MAP, 190, 12, IN_PLACE },
+      { 894, 2, 24, true } },
     { "a full node can still flush its reserve, and half of the disk's",
-      { 218, 16, LARGE_MAP, 204, 0, IN_PLACE }, { 900, 0, 22, true } },
+      { 218, 16, LARGE_MAP, 204, 0, IN_PLACE },
+      { 900, 0, 22, true } },
     { "copying on write changes nothing while the disk has space",
-      { 210, 24, LARGE_MAP, 190, 1, COPIES_ON_WRITE }, { 905, 13, 35, true } },
+      { 210, 24, LARGE_MAP, 190, 1, COPIES_ON_WRITE },
+      { 905, 13, 35, true } },
     { "copying on write, a promise must also fit on the disk, less 8 MiB",
-      { 210, 10, LARGE_MAP, 190, 1, COPIES_ON_WRITE }, { 902, 2, 21, true } },
+      { 210, 10, LARGE_MAP, 190, 1, COPIES_ON_WRITE },
+      { 902, 2, 21, true } },
     { "space is tight below 64 MiB",
-      { 210, 74, LARGE_MAP, 190, 1, IN_PLACE }, { 905, 63, 85, true } },
+      { 210, 74, LARGE_MAP, 190, 1, IN_PLACE },
+      { 905, 63, 85, true } },
     { "space is not tight at 64 MiB",
-      { 210, 75, LARGE_MAP, 190, 1, IN_PLACE }, { 905, 64, 86, false } },
+      { 210, 75, LARGE_MAP, 190, 1, IN_PLACE },
+      { 905, 64, 86, false } },
 };
 
 START_TEST(what_the_state_promises)
@@ -233,23 +240,30 @@ static const struct {
     } expected;
 } LOGS[] = {
     { "entries leave 1 MiB of the file for votes, and 4 MiB of the disk",
-      { 20, 24, 6, 0, 0, 0 }, { 13, 38.75, 22, 0, false, false } },
+      { 20, 24, 6, 0, 0, 0 },
+      { 13, 38.75, 22, 0, false, false } },
     { "entries that wait for the writer count as stored",
-      { 20, 24, 6, 3, 0, 0 }, { 10, 38.75, 22, 0, false, false } },
+      { 20, 24, 6, 3, 0, 0 },
+      { 10, 38.75, 22, 0, false, false } },
     { "old entries stay while a batch and an eighth of the capacity are spare",
-      { 20, 16, 12.5, 0, 0, 0 }, { 6.5, 30.75, 7.5, 0, false, false } },
+      { 20, 16, 12.5, 0, 0, 0 },
+      { 6.5, 30.75, 7.5, 0, false, false } },
     { "old entries go when less is spare",
-      { 20, 16, 12.75, 0, 0, 0 }, { 6.25, 30.75, 7.25, 0, true, false } },
+      { 20, 16, 12.75, 0, 0, 0 },
+      { 6.25, 30.75, 7.25, 0, true, false } },
     { "a waiting entry may use the disk's reserve",
-      { 20, 16, 6, 0, 0, 11 }, { 13, 30.75, 14, 24, true, false } },
-    { "but not its last 4 MiB",
-      { 20, 5, 6, 0, 0, 11 }, { 13, 19.75, 14, 21, true, false } },
+      { 20, 16, 6, 0, 0, 11 },
+      { 13, 30.75, 14, 24, true, false } },
+    { "but not its last 4 MiB", { 20, 5, 6, 0, 0, 11 }, { 13, 19.75, 14, 21, true, false } },
     { "while a reader pins pages, dropping old entries frees nothing",
-      { 20, 0, 6, 0, 12, 0 }, { 1, 1, 14, 0, false, false } },
+      { 20, 0, 6, 0, 12, 0 },
+      { 1, 1, 14, 0, false, false } },
     { "a log with space for 64 pages is not full",
-      { 1.5, 4, 0.25, 0, 0, 0 }, { 0.25, 0.25, 1.25, 0, true, false } },
+      { 1.5, 4, 0.25, 0, 0, 0 },
+      { 0.25, 0.25, 1.25, 0, true, false } },
     { "a log with less is full",
-      { 1.375, 4, 0.25, 0, 0, 0 }, { 0.125, 0.125, 1.125, 0, true, true } },
+      { 1.375, 4, 0.25, 0, 0, 0 },
+      { 0.125, 0.125, 1.125, 0, true, true } },
 };
 
 START_TEST(what_the_log_accepts)

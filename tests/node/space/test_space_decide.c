@@ -1,7 +1,7 @@
 /* test_space_decide.c - the decisions about space, for real numbers.
  *
- * The tables continue the worked example of docs/internals/SPACE.md: 902 MiB are charged, and a step
- * is a quarter of a MiB.  All sizes are in MiB. */
+ * The tables continue the worked example of docs/internals/SPACE.md: 902 MiB are charged, and a
+ * step is a quarter of a MiB.  All sizes are in MiB. */
 #include "mebibytes.h"
 #include "src/node/space/space_decide.h"
 
@@ -65,57 +65,81 @@ static const struct {
     } expected;
 } WRITES[] = {
     { "a put within the limit is admitted",
-      { 3, { 905, 905, 13, 0 }, ORDINARY }, { WRITE_ADMIT, 0 } },
+      { 3, { 905, 905, 13, 0 }, ORDINARY },
+      { WRITE_ADMIT, 0 } },
     { "a put beyond the limit waits while the members allocate",
-      { 4, { 905, 905, 13, 0 }, ORDINARY }, { WRITE_WAIT_FOR_LIMIT, 4 } },
+      { 4, { 905, 905, 13, 0 }, ORDINARY },
+      { WRITE_WAIT_FOR_LIMIT, 4 } },
     { "earlier writes count before they are applied",
-      { 1, { 905, 905, 13, 0 }, BEHIND_3_MIB }, { WRITE_WAIT_FOR_LIMIT, 1 } },
+      { 1, { 905, 905, 13, 0 }, BEHIND_3_MIB },
+      { WRITE_WAIT_FOR_LIMIT, 1 } },
     { "a promise counts only once it is logged",
-      { 4, { 905, 910, 13, 0 }, ORDINARY }, { WRITE_WAIT_FOR_LIMIT, 4 } },
+      { 4, { 905, 910, 13, 0 }, ORDINARY },
+      { WRITE_WAIT_FOR_LIMIT, 4 } },
     { "a promise that has shrunk counts at once",
-      { 3, { 905, 903, 13, 0 }, ORDINARY }, { WRITE_WAIT_FOR_LIMIT, 3 } },
+      { 3, { 905, 903, 13, 0 }, ORDINARY },
+      { WRITE_WAIT_FOR_LIMIT, 3 } },
     { "a put waits until the leader's quota is logged",
-      { 1, { 905, 905, 13, 0 }, NEW_QUOTA }, { WRITE_WAIT_FOR_LIMIT, 1 } },
+      { 1, { 905, 905, 13, 0 }, NEW_QUOTA },
+      { WRITE_WAIT_FOR_LIMIT, 1 } },
     { "a new leader uses the logged limit until a majority reports",
-      { 3, { 905, 0, 0, 0 }, NO_REPORTS }, { WRITE_ADMIT, 0 } },
+      { 3, { 905, 0, 0, 0 }, NO_REPORTS },
+      { WRITE_ADMIT, 0 } },
     { "and refuses nothing before that",
-      { 4, { 905, 0, 0, 0 }, NO_REPORTS }, { WRITE_WAIT_FOR_LIMIT, 4 } },
+      { 4, { 905, 0, 0, 0 }, NO_REPORTS },
+      { WRITE_WAIT_FOR_LIMIT, 4 } },
 
     { "a delete is admitted even when overdrafts have passed the limit",
-      { 0, { 896, 896, 0, 0 }, ORDINARY }, { WRITE_ADMIT, 0 } },
+      { 0, { 896, 896, 0, 0 }, ORDINARY },
+      { WRITE_ADMIT, 0 } },
     { "a delete may use the last step of the logs",
-      { 0, { 905, 905, 13, 0 }, LOGS_FULL }, { WRITE_ADMIT, 0 } },
+      { 0, { 905, 905, 13, 0 }, LOGS_FULL },
+      { WRITE_ADMIT, 0 } },
     { "a put may not, and a compaction would not help it",
-      { 1, { 905, 905, 13, 0 }, LOGS_FULL | HAS_HISTORY }, { WRITE_REFUSE_FULL, 0 } },
+      { 1, { 905, 905, 13, 0 }, LOGS_FULL | HAS_HISTORY },
+      { WRITE_REFUSE_FULL, 0 } },
 
     { "a full leader hands over to members with 2 MiB more than the write needs",
-      { 1, { 902, 902, 0, 3 }, ORDINARY }, { WRITE_HAND_OVER, 3 } },
+      { 1, { 902, 902, 0, 3 }, ORDINARY },
+      { WRITE_HAND_OVER, 3 } },
     { "but not to members that are nearly as full",
-      { 1, { 902, 902, 0, 2.75 }, ORDINARY }, { WRITE_REFUSE_FULL, 1 } },
+      { 1, { 902, 902, 0, 2.75 }, ORDINARY },
+      { WRITE_REFUSE_FULL, 1 } },
     { "unless its own log is the obstacle",
-      { 1, { 902, 902, 0, 1 }, OWN_LOG_FULL }, { WRITE_HAND_OVER, 1 } },
+      { 1, { 902, 902, 0, 1 }, OWN_LOG_FULL },
+      { WRITE_HAND_OVER, 1 } },
     { "a stalled leader hands over even to full members",
-      { 1, { 902, 902, 0, 0 }, STALLED }, { WRITE_HAND_OVER, 0 } },
+      { 1, { 902, 902, 0, 0 }, STALLED },
+      { WRITE_HAND_OVER, 0 } },
     { "a handover is preferred to a compaction",
-      { 1, { 902, 902, 0, 3 }, HAS_HISTORY }, { WRITE_HAND_OVER, 3 } },
+      { 1, { 902, 902, 0, 3 }, HAS_HISTORY },
+      { WRITE_HAND_OVER, 3 } },
     { "without a successor the history is compacted",
-      { 1, { 902, 902, 0, 3 }, HAS_HISTORY | NO_SUCCESSOR }, { WRITE_WAIT_FOR_COMPACTION, 1.5 } },
+      { 1, { 902, 902, 0, 3 }, HAS_HISTORY | NO_SUCCESSOR },
+      { WRITE_WAIT_FOR_COMPACTION, 1.5 } },
 
     { "while there is history, a put leaves two steps free",
-      { 1, { 903.25, 903.25, 1.25, 0 }, HAS_HISTORY }, { WRITE_WAIT_FOR_COMPACTION, 1.5 } },
+      { 1, { 903.25, 903.25, 1.25, 0 }, HAS_HISTORY },
+      { WRITE_WAIT_FOR_COMPACTION, 1.5 } },
     { "after a second it may take those",
-      { 1, { 903.25, 903.25, 1.25, 0 }, HAS_HISTORY | HAS_WAITED }, { WRITE_ADMIT, 0 } },
+      { 1, { 903.25, 903.25, 1.25, 0 }, HAS_HISTORY | HAS_WAITED },
+      { WRITE_ADMIT, 0 } },
     { "or is refused if it does not fit",
-      { 1, { 902, 902, 0, 0 }, HAS_HISTORY | HAS_WAITED }, { WRITE_REFUSE_FULL, 1 } },
+      { 1, { 902, 902, 0, 0 }, HAS_HISTORY | HAS_WAITED },
+      { WRITE_REFUSE_FULL, 1 } },
     { "the history that a revert reads is not compacted for it",
-      { 1, { 902, 902, 0, 0 }, HAS_HISTORY | REVERT }, { WRITE_REFUSE_FULL, 0 } },
+      { 1, { 902, 902, 0, 0 }, HAS_HISTORY | REVERT },
+      { WRITE_REFUSE_FULL, 0 } },
 
     { "a huge write raises no alarm while an ordinary one would fit",
-      { 50, { 905, 905, 11, 0 }, HAS_HISTORY }, { WRITE_REFUSE_TOO_LARGE, 0 } },
+      { 50, { 905, 905, 11, 0 }, HAS_HISTORY },
+      { WRITE_REFUSE_TOO_LARGE, 0 } },
     { "a huge write costs no more history than an ordinary one",
-      { 50, { 905, 905, 10, 0 }, HAS_HISTORY }, { WRITE_REFUSE_FULL, 11 } },
+      { 50, { 905, 905, 10, 0 }, HAS_HISTORY },
+      { WRITE_REFUSE_FULL, 11 } },
     { "after the refusal of a tiny put, two steps are to be freed",
-      { 0.125, { 902, 902, 0, 0 }, ORDINARY }, { WRITE_REFUSE_FULL, 0.5 } },
+      { 0.125, { 902, 902, 0, 0 }, ORDINARY },
+      { WRITE_REFUSE_FULL, 0.5 } },
 };
 
 START_TEST(what_happens_to_a_write)
@@ -153,7 +177,8 @@ static const struct {
 
 START_TEST(when_a_new_limit_is_logged)
 {
-    const struct cluster_space space = { LIMITS[_i].logged_limit, LIMITS[_i].promised_limit, 13, 0 };
+    const struct cluster_space space = { LIMITS[_i].logged_limit, LIMITS[_i].promised_limit, 13,
+                                         0 };
     const struct leader_facts leader = leader_with(space, LIMITS[_i].flags);
     expect_equal(LIMITS[_i].why, space_decide_new_limit(&leader, LIMITS[_i].has_waiter),
                  LIMITS[_i].is_due);
@@ -214,12 +239,15 @@ static const struct {
     { "charges of an eighth of the free space can wait", { 800, .unflushed_charge = 100 }, false },
     { "larger charges are flushed", { 800, .unflushed_charge = 101 }, true },
     { "a sweep of a small history can wait",
-      { 800, .history_bytes = 199, .has_unflushed_sweep = true }, false },
+      { 800, .history_bytes = 199, .has_unflushed_sweep = true },
+      false },
     { "a sweep is flushed if the history is a quarter of the free space",
-      { 800, .history_bytes = 200, .has_unflushed_sweep = true }, true },
+      { 800, .history_bytes = 200, .has_unflushed_sweep = true },
+      true },
     { "or if space is tight", { 800, .has_unflushed_sweep = true, .is_tight = true }, true },
     { "without a sweep, a flush frees no history",
-      { 800, .history_bytes = 200, .is_tight = true }, false },
+      { 800, .history_bytes = 200, .is_tight = true },
+      false },
     { "a short log needs a flush to drop entries", { 800, .is_log_short = true }, true },
     { "a buffer that may not grow is flushed", { 800, .is_buffer_full = true }, true },
 };
