@@ -22,11 +22,13 @@
 /* All fields are zero on a node that is not the leader. */
 struct charge_limit {
     struct space_quorum quorum;
-    bool has_all_reports;       /* True if every voter has reported, or is known to be down. */
-    uint64_t copies_free_bytes; /* The result for charge_limit_copies_free_bytes. */
+    bool has_all_reports; /* True if every voter has reported, or is known to be down. */
+    /* With two nodes and a witness, the free space of the fuller node; otherwise UINT64_MAX. */
+    uint64_t copies_free_bytes;
     /* The three fields above are computed again at this time, which a new report sets to 0. */
     uint64_t valid_until_ms;
-    /* They are also computed again when space_sample.changes no longer has this value. */
+    /* The value of space_sample.changes when the reports were last combined.  Another value means
+     * that this node's own report has changed, so they must be combined again. */
     uint32_t own_changes;
 
     struct compaction_need need;

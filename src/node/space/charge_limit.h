@@ -22,12 +22,13 @@ void charge_limit_on_report(struct node *node, raft_id from, const struct frame 
 /* Combines the members' latest reports.  Call in each loop iteration before writes are admitted. */
 void charge_limit_run(struct node *node);
 
-/* Returns a COMMAND_LIMITS for the leader to propose, or NULL if the charge limit and the quota in
- * the log are recent enough.  The caller owns the command. */
+/* Returns a COMMAND_LIMITS for the leader to propose, which tells all nodes how much may be
+ * written.  Returns NULL if the limit and the quota in the log are recent enough.  The caller owns
+ * the command. */
 struct blob *charge_limit_next_command(const struct node *node);
 
-/* Returns true if a majority has promised space for the write `op`.  `pending_charge` is the sum of
- * the expected charges of the writes that are admitted but not yet applied. */
+/* Returns true if a majority has allocated disk space for the write `op`.  `pending_charge` is the
+ * space that is set aside for the writes that are admitted but not yet applied. */
 bool charge_limit_admits(const struct node *node, const struct op *op, uint64_t pending_charge);
 
 enum space_outcome { SPACE_ADMITTED, SPACE_AWAITED, SPACE_REFUSED };

@@ -18,8 +18,10 @@ struct snapshot_space {
     uint64_t size;
     /* How often the state's file had been replaced when the snapshot was requested. */
     uint64_t replacements;
-    uint64_t file_bytes;            /* The size of the state file that the snapshot reads. */
-    uint64_t pinned_at_start_bytes; /* The state's pinned bytes when the snapshot was ready. */
+    uint64_t file_bytes; /* The size of the state file that the snapshot reads. */
+    /* The size of the free pages that readers kept from being reused when the snapshot was
+     * ready. */
+    uint64_t pinned_at_start_bytes;
     struct snapshot_job spool;
 };
 

@@ -21,9 +21,11 @@
 
 enum {
     TICK_MS = 1000,
-    /* A flush that the store has blocked for this long means that the node is stalled. */
+    /* If a flush has waited this long for disk space, the node counts as unable to apply
+     * entries. */
     BLOCKED_FLUSH_MS = 1000,
-    /* A stall often ends by itself, so a node asks for a snapshot only after this time. */
+    /* A node that has no space to apply entries often recovers by itself, so it asks for a snapshot
+     * only after this time. */
     STALL_BEFORE_SNAPSHOT_MS = 3000,
 };
 
@@ -45,11 +47,13 @@ struct space {
 
     struct allocator state_allocator;
     struct state_budget state_budget;
-    uint64_t measured_charged; /* The total of all charges at the last measurement. */
+    /* The state machine's running total of the space charged to writes, at the last measurement. */
+    uint64_t measured_charged;
     uint64_t measured_flushes; /* The number of flushes at the last measurement. */
 
-    uint64_t stalled_since_ms; /* When the current stall began; 0 if the node is not stalled. */
-    uint64_t unblocked_ms;     /* When a measurement last found no flush waiting for space. */
+    /* Since when the node has had no space for committed entries; 0 if it has that space. */
+    uint64_t stalled_since_ms;
+    uint64_t unblocked_ms; /* When a measurement last found no flush waiting for space. */
 };
 
 /* ---- measuring and allocating */
@@ -219,7 +223,8 @@ bool space_is_stalled(const struct node *node)
     return node->space->stalled_since_ms != 0;
 }
 
-/* If another process pins the free pages, the stall ends with that process, without a snapshot. */
+/* If the cause is another process whose read keeps free pages from being reused, the shortage ends
+ * with that read.  A snapshot is not needed then. */
 bool space_needs_snapshot(const struct node *node)
 {
     const struct space *space = node->space;
@@ -239,7 +244,8 @@ bool space_take_for_log(struct node *node, uint64_t bytes)
     struct space *space = node->space;
     const struct store_space *file = &space->sample.log.space;
     bytes += file->page_bytes; /* The entries may leave most of their last page empty. */
-    /* While a reader pins pages, each commit uses up more space than its entries take. */
+    /* While an old read keeps freed pages from being reused, each commit uses up more space than
+     * its entries take, so every append needs a new measurement. */
     bool is_sample_outdated =
         space->appended_bytes >= space_budget_step(file) || file->pinned_bytes > 0;
     if (is_sample_outdated || !log_can_append(space, bytes))
@@ -252,8 +258,9 @@ bool space_take_for_log(struct node *node, uint64_t bytes)
     return true;
 }
 
-/* Only new entries with commands need permission.  A leader's first entry and changes of the
- * members are small, and the cluster cannot work without them, so they use the log's reserve. */
+/* Only new entries with commands are checked.  A leader's first entry and changes of the members
+ * are small, and the cluster cannot work without them.  They use pages that the log keeps in
+ * reserve. */
 bool space_accepts_entries(struct node *node, const struct record *records,
                            const struct slice *bytes, uint32_t n)
 {
@@ -263,8 +270,9 @@ bool space_accepts_entries(struct node *node, const struct record *records,
             size += bytes[i].size;
     if (size == 0)
         return true;
-    /* A stalled node may replace its state only by a snapshot from beyond the end of its log.  So
-     * it lets its log fall behind, unless no majority could commit without it. */
+    /* A node without space to apply entries needs a snapshot.  It may delete its state to make room
+     * only for a snapshot from beyond the end of its log.  So it lets its log fall behind, unless
+     * no majority could commit without it. */
     if (space_is_stalled(node) && !node->modes.logs_only)
         return false;
     return space_take_for_log(node, size);

@@ -41,8 +41,8 @@ void space_refresh(struct node *node);
 /* Fills in the members of *out that concern space and the quota. */
 void space_status(const struct node *node, struct node_status *out);
 
-/* Makes this node allocate blocks for a waiting write that has this charge.  The request lapses
- * unless it is repeated every second. */
+/* Makes this node allocate blocks for a waiting write that may add `charge` bytes to the state.
+ * The request lapses unless it is repeated every second. */
 void space_want(struct node *node, uint64_t charge);
 /* Raises the alarm `no_space` for a few seconds, because the leader has refused a write. */
 void space_note_refusal(struct node *node);
@@ -55,11 +55,13 @@ void space_note_refusal(struct node *node);
 uint64_t space_limit_work(const struct node *node, uint64_t work, uint64_t entry_bytes);
 /* Returns true if the write buffer should be flushed now, because a flush would make space. */
 bool space_wants_flush(const struct node *node);
-/* Returns true if this node has no space to store or to apply committed entries.  That happens if
- * the other members have more space than this one, or if a reader pins this node's free pages. */
+/* Returns true if this node is *stalled*: it has no space to store or to apply committed entries.
+ * That happens if the other members have more space than this one, or if an old read transaction
+ * keeps this node's free pages from being reused. */
 bool space_is_stalled(const struct node *node);
-/* Returns true if this node has been stalled for seconds, and should ask for a snapshot.  Applying
- * the log will never reach the deletes that would make space, but a snapshot includes them. */
+/* Returns true if this node has had no space for committed entries for seconds, and should ask for
+ * a snapshot.  Applying the log will never reach the later deletes that would make space, but a
+ * snapshot includes them. */
 bool space_needs_snapshot(const struct node *node);
 
 /* ---- the log */
@@ -67,8 +69,9 @@ bool space_needs_snapshot(const struct node *node);
 /* Sets aside space in the log for entries of this size, which the caller then appends.  Returns
  * false if they do not fit yet; the event loop is woken when that may have changed. */
 bool space_take_for_log(struct node *node, uint64_t bytes);
-/* Does the same on a follower, for the `n` entries of an AppendEntries message.  `bytes[i]` is the
- * encoded form of `records[i]`.  Returns false if the follower must not store the entries. */
+/* Sets aside space in a follower's log for the `n` entries of an AppendEntries message.  `bytes[i]`
+ * is the encoded form of `records[i]`.  Returns false if the follower must not store the
+ * entries. */
 bool space_accepts_entries(struct node *node, const struct record *records,
                            const struct slice *bytes, uint32_t n);
 

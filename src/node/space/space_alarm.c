@@ -29,7 +29,8 @@ enum {
 
 /* ---- the alarm for the disk */
 
-/* Returns the pid of a reader that pins more of a store than that store has left, or 0. */
+/* Returns the pid of a process whose read transaction keeps more free pages from being reused than
+ * the store has left.  Returns 0 if there is no such process. */
 static long pinning_process(const struct space_sample *sample)
 {
     if (sample->log.space.pinned_bytes > sample->report.entry_bytes)

@@ -74,7 +74,8 @@ enum {
 /* Returns the part of the log's file that dropping all old entries would not make available. */
 static uint64_t unreclaimable_bytes(const struct log_facts *facts)
 {
-    /* While a reader pins pages, the pages of dropped entries would become pinned as well. */
+    /* While an old read transaction keeps freed pages from being reused, the pages of dropped
+     * entries could not be reused either. */
     if (facts->file.pinned_bytes > 0)
         return facts->file.pinned_bytes + facts->used_bytes;
     /* Even an empty log has the term, the vote, and LMDB's own pages. */
@@ -109,10 +110,11 @@ enum {
      * can still apply committed entries.  The other half stays for the log. */
     FLUSH_LEAVES_DISK_BYTES = DISK_RESERVE_BYTES / 2,
     /* On a copy-on-write file system, a snapshot of that file system can make the blocks that the
-     * store holds useless.  So a promise must also fit on the free disk, and leave this much. */
+     * store holds useless.  So new data must also fit on the free disk, and leave this much of
+     * it. */
     COPY_ON_WRITE_LEAVES_DISK_BYTES = DISK_RESERVE_BYTES / 2,
-    /* A transaction that was refused halfway knows only the charge that it had reached.  Twice that
-     * is allocated, so that a large transaction needs few attempts. */
+    /* A transaction that was refused halfway reports only the space that it had needed so far.
+     * Twice that is allocated, so that a large transaction needs few attempts. */
     WANTED_FACTOR = 2,
     /* With less free space than one full allocation, a burst of writes could use up the rest before
      * space is reclaimed at the usual pace. */
@@ -171,7 +173,8 @@ bool space_reserves_fit(const struct state_stats *state, struct charges flushed,
 
 enum {
     /* The state machine stops only between operations, so it can change a few more rows than it was
-     * allowed.  Applying entries leaves half of the reserve for copied pages to absorb that. */
+     * allowed.  Applying entries leaves this many of the file's spare pages unused, to absorb
+     * that. */
     ENTRY_LEAVES_PAGES = STATE_RESERVE_PAGES / 2,
     /* Deleting compacted history leaves only a quarter.  It frees space, so it must be able to
      * continue when entries no longer fit. */
@@ -192,7 +195,8 @@ uint64_t space_budget_rows(const struct state_stats *state, uint64_t flushable_b
                            const struct buffer_facts *buffer, uint64_t entry_bytes)
 {
     uint64_t buffered = largest_flush(state, &buffer->open) + largest_flush(state, &buffer->sealed);
-    /* Values beyond the charge limit are refused when the entry is applied, and take no space. */
+    /* An entry's values count only as far as writes are still allowed.  Beyond that, the state
+     * machine refuses them, and they take no space. */
     uint64_t values = min_u64(entry_bytes, buffer->chargeable_bytes);
     uint64_t left_pages = entry_bytes > 0 ? ENTRY_LEAVES_PAGES : SWEEP_LEAVES_PAGES;
     uint64_t spare = excess(flushable_bytes, buffered + values + pages(&state->space, left_pages));

@@ -40,8 +40,8 @@ struct log_budget {
     uint64_t free_bytes; /* How much more the log may use to keep old entries for followers. */
     bool is_short;       /* True if the log should drop every entry that the state has. */
     bool is_full;        /* True if `entry_bytes` is so small that the log is useless. */
-    uint64_t
-        allocate_bytes; /* The size to which the file should grow; 0 if it need not or cannot. */
+    /* The size to which the file should grow; 0 if it need not or cannot. */
+    uint64_t allocate_bytes;
 };
 
 struct log_budget space_budget_log(const struct log_facts *facts);
@@ -49,19 +49,23 @@ struct log_budget space_budget_log(const struct log_facts *facts);
 struct state_budget {
     /* Unused space that the file must own, so that every key can be deleted on a full disk. */
     uint64_t reserve_bytes;
-    uint64_t occupied_bytes; /* The sum of the pages in use, the pinned pages and the reserve. */
+    /* The sum of `reserve_bytes`, the pages in use, and the free pages that readers keep from being
+     * reused. */
+    uint64_t occupied_bytes;
     uint64_t capacity_bytes; /* The size that the file could reach on this disk. */
-    /* This node's promise: its file has blocks for all writes until the running total of their
-     * charges reaches this number. */
+    /* This node's promise to the leader.  Each write is charged the most that it can add to the
+     * file.  The file has blocks for all writes until the running total of those charges reaches
+     * this number. */
     uint64_t charge_limit;
-    /* How much this node could promise beyond its last flush, if the file grew to its capacity. */
+    /* The space for new data since the last flush, if the file grew to `capacity_bytes`. */
     uint64_t free_bytes;
-    /* The most that flushes can get, including the reserve and half of the disk's last 16 MiB.  It
-     * exceeds `free_bytes`, because a node must also apply what the other members promised. */
+    /* The most that flushes can get, including `reserve_bytes` and half of the disk's last 16 MiB.
+     * It exceeds `free_bytes`, because a node must also apply writes that only other members had
+     * space for. */
     uint64_t flushable_bytes;
     bool is_tight; /* True if so little is free that space should be reclaimed at once. */
-    uint64_t
-        allocate_bytes; /* The size to which the file should grow; 0 if it need not or cannot. */
+    /* The size to which the file should grow; 0 if it need not or cannot. */
+    uint64_t allocate_bytes;
 };
 
 struct state_budget space_budget_state(const struct state_facts *facts);
@@ -72,7 +76,7 @@ struct state_budget space_budget_state(const struct state_facts *facts);
 uint64_t space_budget_rows(const struct state_stats *state, uint64_t flushable_bytes,
                            const struct buffer_facts *buffer, uint64_t entry_bytes);
 
-/* Returns the largest charge that any write could have in a state of `stored_bytes`. */
+/* Returns the most that any single write could add to a state of `stored_bytes`. */
 uint64_t space_budget_largest_charge(uint64_t stored_bytes);
 
 #endif

@@ -16,8 +16,9 @@
 /* ---- writes */
 
 enum {
-    /* The alarm begins when less than one step is free.  While old versions can be compacted
-     * instead, writes leave two steps free, so that mere overwrites never raise the alarm. */
+    /* The alarm begins when less than one step of 64 pages is free.  While old versions can be
+     * compacted instead, writes leave a *headroom* of two steps, so that mere overwrites never
+     * raise the alarm. */
     HEADROOM_STEPS = 2,
     /* Members with equal disks differ a little at any moment.  A successor must have this much more
      * than the write needs, or the leadership would bounce between full members. */
@@ -37,8 +38,8 @@ static uint64_t successor_free_bytes(const struct leader_facts *leader, uint64_t
     return needed_bytes + SUCCESSOR_EXTRA_STEPS * leader->step_bytes;
 }
 
-/* Returns true if the logs described by `space` can take the write's entry.  A put must leave one
- * step of the log unused, so that a delete still fits afterwards. */
+/* Returns true if the logs described by `space` can take the write's entry.  A put must leave
+ * `step_bytes` of the log unused, so that a delete still fits afterwards. */
 static bool fits_log(const struct leader_facts *leader, const struct write_facts *write,
                      const struct space_report *space)
 {
@@ -56,8 +57,9 @@ static bool compaction_may_help(const struct leader_facts *leader, const struct 
     return may_wait && leader->can_compact && bytes <= free_at_best;
 }
 
-/* Returns the space that a majority must have for the write: its charge, plus the headroom as long
- * as a compaction could provide that. */
+/* Returns the free space that a majority must have for the write.  That is the most that the write
+ * can add, plus a headroom that keeps the alarm off, as long as compacting the history could
+ * provide it. */
 static uint64_t needed_by(const struct leader_facts *leader, const struct write_facts *write)
 {
     if (write->charge == 0)
@@ -130,8 +132,8 @@ struct write_decision space_decide_write(const struct leader_facts *leader,
     return (struct write_decision){ WRITE_REFUSE_FULL, for_retry };
 }
 
-/* Each new limit costs a log entry.  So small changes are ignored, and a higher limit is logged
- * only when it would more than double what writes may still charge. */
+/* Each new limit on writes costs a log entry.  So small changes are ignored, and a higher limit is
+ * logged only if a write waits, or if it would more than double what may still be written. */
 bool space_decide_new_limit(const struct leader_facts *leader, bool has_waiter)
 {
     const struct state_account *logged = &leader->logged;
@@ -155,13 +157,14 @@ struct compaction_need space_decide_need(const struct leader_facts *leader,
     const struct space_quorum *quorum = &leader->quorum;
     uint64_t data_bytes = leader->logged.data_bytes;
 
-    /* A refused write may cost the history up to the revision of that refusal.  Later history is
-     * given up only to restore the headroom. */
+    /* To make space for the retry of a refused write, the history may be compacted up to the
+     * revision of that refusal.  Later history is given up only for the small headroom that keeps
+     * the alarm off. */
     if (compacted >= need.refused_revision)
         need.free_bytes = min_u64(need.free_bytes, headroom(leader));
 
     /* Deleted values stay in the history, and free no space until they are compacted.  If clients
-     * of a full cluster have deleted enough to restore the headroom, a compaction must follow. */
+     * of a full cluster have deleted enough to end the alarm, a compaction must follow. */
     if (data_bytes + headroom(leader) <= need.peak_data_bytes)
         need.free_bytes = max_u64(need.free_bytes, headroom(leader));
     bool is_full = quorum->with_leader.free_bytes < headroom(leader);
@@ -183,8 +186,9 @@ bool space_decide_others_suffice(const struct leader_facts *leader, uint64_t nee
 /* ---- flushes and reports */
 
 enum {
-    /* Charges overestimate, and only a flush gives the difference back.  So a node flushes once the
-     * unflushed charges exceed an eighth of its free space. */
+    /* Until they are flushed, writes count with their worst-case size, and only the flush gives the
+     * difference back.  So a node flushes once they count for more than an eighth of its free
+     * space. */
     UNFLUSHED_DIVISOR = 8,
     /* The space of deleted old versions also returns only with a flush.  That is urgent once the
      * history is as large as a quarter of the free space. */
@@ -217,7 +221,8 @@ bool space_decide_report(const struct space_report *now, const struct space_repo
 enum {
     /* A snapshot may pin this much even on a full disk, so that a backup needs no free space. */
     PINNED_BYTES_ALLOWED = 1024 * 1024,
-    /* Writing a snapshot to a file pays off once it has pinned a quarter of its own size. */
+    /* Moving a snapshot to a temporary file pays off once its read transaction keeps free pages of
+     * a quarter of its size from being reused. */
     SPOOL_DIVISOR = 4,
 };
 
@@ -232,8 +237,8 @@ bool space_decide_spool(const struct snapshot_facts *facts)
 }
 
 /* A transfer is aborted if its snapshot holds more space than is left for writes, and waiting for
- * the receiver would do harm.  A file of fixed size does harm only once space is tight.  Pinned
- * pages do harm as soon as they increase. */
+ * the receiver would do harm.  A temporary or replaced file does not grow, so it does harm only
+ * once little space is left.  An open read transaction holds more pages with every flush. */
 bool space_decide_abort_transfer(const struct snapshot_facts *facts)
 {
     bool file_must_go = facts->is_receiver_stalled || facts->is_tight;

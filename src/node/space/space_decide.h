@@ -31,19 +31,21 @@ struct leader_facts {
 
 struct write_facts {
     uint64_t command_bytes;
-    uint64_t charge;         /* The expected charge.  It is 0 if the write may be a delete. */
-    uint64_t pending_charge; /* The charges of the writes that are admitted but not yet applied. */
-    uint64_t waited_us;      /* The time since the write arrived, or was last proposed. */
+    /* The most that the write is expected to add to the state's file; 0 if it may be a delete. */
+    uint64_t charge;
+    /* The sum of `charge` over the writes that are admitted but not yet applied. */
+    uint64_t pending_charge;
+    uint64_t waited_us; /* The time since the write arrived, or was last proposed. */
     bool is_revert;
     bool handover_failed; /* True if the leader has just found no member to take over. */
 };
 
 /* The first verdict whose condition holds is the one that applies. */
 enum write_verdict {
-    /* A majority has promised space for the write, so the leader proposes it. */
+    /* A majority has allocated space for the write, so the leader proposes it. */
     WRITE_ADMIT,
     /* A majority has the space on its disks, or has not reported yet.  The write waits while the
-     * members allocate blocks and the leader logs a higher charge limit. */
+     * members allocate blocks, and the leader logs that more may be written. */
     WRITE_WAIT_FOR_LIMIT,
     /* Only the leader lacks space, so it transfers the leadership while the write waits. */
     WRITE_HAND_OVER,
@@ -68,8 +70,8 @@ struct write_decision {
 struct write_decision space_decide_write(const struct leader_facts *leader,
                                          const struct write_facts *write);
 
-/* Returns true if the leader should log the majority's current charge limit, and its own quota.
- * `has_waiter` is true if a write is waiting for space. */
+/* Returns true if the leader should write a log entry with its quota, and with how much a majority
+ * can store now.  `has_waiter` is true if a write is waiting for space. */
 bool space_decide_new_limit(const struct leader_facts *leader, bool has_waiter);
 
 /* ---- on the leader: when the history of old versions is compacted early, to make space */
@@ -92,12 +94,13 @@ bool space_decide_others_suffice(const struct leader_facts *leader, uint64_t nee
 /* ---- on every member */
 
 struct flush_facts {
-    uint64_t free_bytes;       /* The state's free space, less what a waiting write needs. */
-    uint64_t unflushed_charge; /* The charges of the writes in the write buffer. */
-    uint64_t history_bytes;    /* The size of the changes since the last compaction. */
-    bool has_unflushed_sweep;  /* True if the write buffer holds deletes of compacted versions. */
-    bool is_tight;             /* True if the state has less than 16,384 pages of free space. */
-    bool is_log_short;         /* True if the log needs to drop its old entries. */
+    uint64_t free_bytes; /* The state's free space, less what a waiting write needs. */
+    /* The most that the writes in the write buffer can add to the state's file. */
+    uint64_t unflushed_charge;
+    uint64_t history_bytes;   /* The size of the changes since the last compaction. */
+    bool has_unflushed_sweep; /* True if the write buffer holds deletes of compacted versions. */
+    bool is_tight;            /* True if the state has less than 16,384 pages of free space. */
+    bool is_log_short;        /* True if the log needs to drop its old entries. */
     bool is_buffer_full; /* True if more changes could make the flush too large for the file. */
 };
 
@@ -125,7 +128,8 @@ enum snapshot_hold {
 struct snapshot_facts {
     enum snapshot_hold held;
     uint64_t size;
-    uint64_t pinned_bytes;          /* The size of the state's pinned pages now. */
+    /* The size of the free pages that open read transactions keep from being reused now. */
+    uint64_t pinned_bytes;
     uint64_t pinned_at_start_bytes; /* The size of those pages when the snapshot was ready. */
     /* True if the node has replaced the state's file since, by a defragmentation or by installing a
      * snapshot.  The open transaction then keeps all `file_bytes` of the old file on the disk. */

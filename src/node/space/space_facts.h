@@ -27,9 +27,11 @@ struct log_facts {
 
 struct state_facts {
     struct store_space file;
-    uint64_t used_bytes;       /* The size of the pages in use after the last finished flush. */
-    struct charges flushed;    /* The state machine's totals as of that same flush. */
-    uint64_t unflushed_charge; /* The charges of the writes that were applied since that flush. */
+    uint64_t used_bytes; /* The size of the pages in use after the last finished flush. */
+    /* The state machine's account of space as of the last finished flush. */
+    struct charges flushed;
+    /* The most that the writes which were applied since that flush can add to the file. */
+    uint64_t unflushed_charge;
     /* The estimated size of the existing pages that the next flush will copy to change them. */
     uint64_t rewritten_bytes;
     struct store_demand demand;
@@ -39,7 +41,7 @@ struct state_facts {
 struct buffer_facts {
     struct buffer_usage open;   /* The part that still takes changes. */
     struct buffer_usage sealed; /* The part that is being flushed right now. */
-    /* How much more the state machine lets writes charge before it refuses them. */
+    /* How many more bytes writes may add to the state, before the state machine refuses them. */
     uint64_t chargeable_bytes;
 };
 

@@ -20,8 +20,8 @@ struct log_facts space_measure_log(const struct node *node, struct log_stats *st
 }
 
 /* The writer thread commits a flush before the state machine learns of it.  In between, the store
- * reports the new pages while their charges still count as unflushed, so the same writes would be
- * counted twice.  Therefore the size from before the flush is kept until the flush is delivered.
+ * reports the new pages while the same writes still count as unflushed, so they would be counted
+ * twice.  Therefore the size from before the flush is kept until the state machine has caught up.
  *
  * On a copy-on-write file system, the store reports its pages in use as part of its allocated
  * bytes.  If the flush has freed pages, `used_bytes` must shrink along with the allocated bytes. */

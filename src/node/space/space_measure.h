@@ -21,7 +21,8 @@ struct state_facts space_measure_state(const struct node *node, struct state_sta
 /* Reads only memory, so it is cheap enough to call for every log entry. */
 struct buffer_facts space_measure_buffer(const struct node *node);
 
-/* Returns the sum of the charges of the writes that are applied but not flushed. */
+/* Returns the most that the writes which are applied but not flushed can add to the state's
+ * file. */
 uint64_t space_measure_unflushed_charge(const struct node *node);
 
 #endif

@@ -29,8 +29,8 @@
 #include "in_place.h"
 
 struct allocation {
-    bool
-        is_small; /* True for a witness, whose files grow by 32 pages at a time instead of 1 MiB. */
+    /* True for a witness, whose files grow by 32 pages at a time instead of 1 MiB. */
+    bool is_small;
 
     /* Selects which of the next two fields is in use.  It never changes back to false. */
     atomic_bool copies_on_write;

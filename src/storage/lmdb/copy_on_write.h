@@ -25,8 +25,8 @@ struct copy_on_write {
     uint64_t step_bytes;   /* The ballast grows and shrinks in pieces of this size. */
     uint64_t least_bytes;  /* The smallest ballast with which a node can still vote and delete. */
     uint64_t wanted_bytes; /* The size that the ballast is brought to whenever the disk allows. */
-    uint64_t
-        regrow_ms; /* After a refusal by a quota, the ballast does not grow before this time. */
+    /* After a refusal by a quota, the ballast does not grow before this time. */
+    uint64_t regrow_ms;
 
     /* The size of the ballast, but at most `wanted_bytes`.  The event loop reads this field. */
     atomic_uint_fast64_t spare_bytes;
