@@ -35,7 +35,7 @@ static bool is_running(const struct statemachine *sm)
 
 bool statemachine_is_applying(const struct statemachine *sm)
 {
-    return is_running(sm) || sm->mvcc.sub > 0;
+    return is_running(sm) || sm->mvcc.unfinished_changes > 0;
 }
 
 /* Checks the identity, the idempotency key and the space.  False: `result` is final. */
@@ -142,7 +142,8 @@ static enum err apply_entry(struct statemachine *sm, const struct record *entry,
 {
     enum err err = OK;
     *done = false;
-    if (!is_running(sm) && sm->mvcc.sub > 0) /* the state was loaded with an unfinished entry */
+    if (!is_running(sm) &&
+        sm->mvcc.unfinished_changes > 0) /* the state was loaded with an unfinished entry */
         return program_roll_back(sm, work);
     if (sm->awaits_jump)
         jump_apply(sm, sm->jump_min_revision, entry->time_ms);

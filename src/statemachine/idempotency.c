@@ -39,12 +39,12 @@ struct saved_result {
     uint8_t key_size;
     unsigned char key[IDEMPOTENCY_ROW_KEY_MAX];
 };
-RB_HEAD(answer_keys, saved_result);
-RB_HEAD(answer_ends, saved_result);
+RB_HEAD(results_by_key, saved_result);
+RB_HEAD(results_by_end, saved_result);
 
 struct saved_results {
-    struct answer_keys by_key;
-    struct answer_ends by_end;
+    struct results_by_key by_key;
+    struct results_by_end by_end;
     uint64_t n;
     uint64_t stored_bytes; /* of the keys and values of their rows */
     struct budget keys, bytes;
@@ -70,8 +70,8 @@ static int compare_ends(const struct saved_result *a, const struct saved_result 
 }
 
 #define OWN static __attribute__((unused)) /* see write_buffer.c */
-RB_GENERATE_INTERNAL(answer_keys, saved_result, by_key, compare_keys, OWN)
-RB_GENERATE_INTERNAL(answer_ends, saved_result, by_end, compare_ends, OWN)
+RB_GENERATE_INTERNAL(results_by_key, saved_result, by_key, compare_keys, OWN)
+RB_GENERATE_INTERNAL(results_by_end, saved_result, by_end, compare_ends, OWN)
 
 /* ---- the clock */
 
@@ -109,7 +109,7 @@ static struct saved_result *find(struct saved_results *all, uint64_t owner, stru
 {
     struct saved_result probe;
     probe.key_size = (uint8_t)idempotency_row_key(owner, key, probe.key).size;
-    return RB_FIND(answer_keys, &all->by_key, &probe);
+    return RB_FIND(results_by_key, &all->by_key, &probe);
 }
 
 static struct idempotency_row row_of(const struct saved_result *saved_result)
@@ -133,8 +133,8 @@ static struct saved_result *saved_result_new(const struct idempotency_row *row)
 
 static void keep(struct saved_results *all, struct saved_result *saved_result)
 {
-    RB_INSERT(answer_keys, &all->by_key, saved_result);
-    RB_INSERT(answer_ends, &all->by_end, saved_result);
+    RB_INSERT(results_by_key, &all->by_key, saved_result);
+    RB_INSERT(results_by_end, &all->by_end, saved_result);
     budget_add(&all->keys, CLIENT_IDENTITY | saved_result->owner, 1);
     budget_add(&all->bytes, CLIENT_IDENTITY | saved_result->owner,
                (int64_t)saved_result->row->size);
@@ -144,8 +144,8 @@ static void keep(struct saved_results *all, struct saved_result *saved_result)
 
 static void forget(struct saved_results *all, struct saved_result *saved_result)
 {
-    RB_REMOVE(answer_keys, &all->by_key, saved_result);
-    RB_REMOVE(answer_ends, &all->by_end, saved_result);
+    RB_REMOVE(results_by_key, &all->by_key, saved_result);
+    RB_REMOVE(results_by_end, &all->by_end, saved_result);
     budget_add(&all->keys, CLIENT_IDENTITY | saved_result->owner, -1);
     budget_add(&all->bytes, CLIENT_IDENTITY | saved_result->owner,
                -(int64_t)saved_result->row->size);
@@ -291,7 +291,7 @@ void idempotency_applied(struct statemachine *sm, const struct record *entry,
             drop(sm, saved_result);
     sm->idempotency = (struct idempotency){ 0 };
     for (int left = expired_limit(entry); left > 0; left--) {
-        saved_result = RB_MIN(answer_ends, &all->by_end);
+        saved_result = RB_MIN(results_by_end, &all->by_end);
         if (saved_result == NULL || saved_result->end_ms >= now_ms)
             break;
         work_spend(work, WORK_RECORD + saved_result->row->size / WORK_READ_BYTES);
@@ -303,7 +303,7 @@ void idempotency_drop_after(struct statemachine *sm, uint64_t revision)
 {
     struct saved_result *saved_result, *next;
     struct command_result result;
-    RB_FOREACH_SAFE (saved_result, answer_keys, &sm->saved_results->by_key, next)
+    RB_FOREACH_SAFE (saved_result, results_by_key, &sm->saved_results->by_key, next)
         if (result_decode(row_of(saved_result).result, sm->results, &result) != OK ||
             result.revision > revision)
             drop(sm, saved_result);

@@ -26,12 +26,12 @@ static enum err end_read(struct statemachine *sm, enum err err)
 
 void statemachine_begin_batch(struct statemachine *sm)
 {
-    sm->mvcc.tables.sharers++;
+    sm->mvcc.tables.batch_depth++;
 }
 
 void statemachine_end_batch(struct statemachine *sm)
 {
-    sm->mvcc.tables.sharers--;
+    sm->mvcc.tables.batch_depth--;
     tables_end_read(&sm->mvcc.tables);
 }
 

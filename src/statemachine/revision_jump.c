@@ -81,7 +81,7 @@ static enum err reopen_revision(struct mvcc *mvcc)
     if (err != OK)
         return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
     mvcc->revision--;
-    mvcc->sub = last.at.sub + 1;
+    mvcc->unfinished_changes = last.at.sub + 1;
     return OK;
 }
 
@@ -92,11 +92,12 @@ enum err statemachine_restore(struct statemachine *sm, const struct restore_poin
     enum err err = OK;
     if (point->revision < mvcc->compacted || point->revision > mvcc->revision)
         return ERR_OUT_OF_RANGE;
-    while (err == OK && *work > 0 && (mvcc->sub > 0 || mvcc->revision > point->revision))
-        err = mvcc->sub > 0 ? mvcc_undo(mvcc, leases_undo_past_move, sm, work)
-                            : reopen_revision(mvcc);
+    while (err == OK && *work > 0 &&
+           (mvcc->unfinished_changes > 0 || mvcc->revision > point->revision))
+        err = mvcc->unfinished_changes > 0 ? mvcc_undo(mvcc, leases_undo_past_move, sm, work)
+                                           : reopen_revision(mvcc);
     tables_end_read(&mvcc->tables);
-    *done = err == OK && mvcc->sub == 0 && mvcc->revision == point->revision;
+    *done = err == OK && mvcc->unfinished_changes == 0 && mvcc->revision == point->revision;
     if (!*done)
         return err;
     if (point->revision < point->latest.revision) { /* the jump still starts from the latest */

@@ -83,7 +83,7 @@ static enum err load_unfinished(struct statemachine *sm)
         return err == ERR_NOT_FOUND ? OK : err;
     if (changes == 0 || changes > UINT32_MAX)
         return ERR_CORRUPT;
-    mvcc->sub = (uint32_t)changes;
+    mvcc->unfinished_changes = (uint32_t)changes;
     err = tables_get_number(&mvcc->tables, META_UNFINISHED_KEYS, &mvcc->keys);
     return err == OK ? get_sum(sm, META_UNFINISHED_DIGEST, mvcc->keys, &mvcc->tables.sum) : err;
 }
@@ -154,13 +154,13 @@ static enum err load_meta(struct statemachine *sm)
 static void put_unfinished(struct statemachine *sm)
 {
     struct mvcc *mvcc = &sm->mvcc;
-    if (mvcc->sub == 0) {
+    if (mvcc->unfinished_changes == 0) {
         tables_put_text(&mvcc->tables, CHANGES_ROW, NO_ROW);
         tables_put_text(&mvcc->tables, META_UNFINISHED_KEYS, NO_ROW);
         tables_put_text(&mvcc->tables, META_UNFINISHED_DIGEST, NO_ROW);
         return;
     }
-    tables_put_number(&mvcc->tables, CHANGES_ROW, mvcc->sub);
+    tables_put_number(&mvcc->tables, CHANGES_ROW, mvcc->unfinished_changes);
     tables_put_number(&mvcc->tables, META_UNFINISHED_KEYS, mvcc->keys);
     tables_put_id(&mvcc->tables, META_UNFINISHED_DIGEST,
                   state_digest(mvcc->tables.sum, mvcc->revision, mvcc->compacted, mvcc->keys));
@@ -221,7 +221,7 @@ enum err statemachine_new(struct state_store *store, struct statemachine **out)
     tables_end_read(&sm->mvcc.tables);
     /* Keep the stored digest while an entry is unfinished, and after a restore, which removes the
      * configuration. */
-    if (sm->mvcc.sub == 0 && (sm->configuration_index != 0 || sm->applied == 0))
+    if (sm->mvcc.unfinished_changes == 0 && (sm->configuration_index != 0 || sm->applied == 0))
         sm->meta_digest = meta_digest_of(sm);
     if (err != OK) {
         statemachine_free(sm);
@@ -270,14 +270,14 @@ uint64_t statemachine_applied_revision(const struct statemachine *sm)
 
 uint64_t statemachine_keys(const struct statemachine *sm)
 {
-    return sm->mvcc.sub > 0 ? sm->applied_keys : sm->mvcc.keys;
+    return sm->mvcc.unfinished_changes > 0 ? sm->applied_keys : sm->mvcc.keys;
 }
 
 uint64_t statemachine_digest(const struct statemachine *sm)
 {
     const struct mvcc *mvcc = &sm->mvcc;
-    return state_digest(mvcc->sub > 0 ? sm->applied_sum : mvcc->tables.sum, mvcc->revision,
-                        mvcc->compacted, statemachine_keys(sm)) +
+    return state_digest(mvcc->unfinished_changes > 0 ? sm->applied_sum : mvcc->tables.sum,
+                        mvcc->revision, mvcc->compacted, statemachine_keys(sm)) +
            sm->meta_digest;
 }
 
@@ -306,7 +306,7 @@ uint64_t statemachine_swept(const struct statemachine *sm)
 /* A sweep that finds nothing to delete leaves nothing to flush. */
 uint64_t statemachine_durable_swept(const struct statemachine *sm)
 {
-    return sm->mvcc.tables.open.n == 0 && !sm->sealed_out ? sm->mvcc.swept : sm->durable_swept;
+    return sm->mvcc.tables.open.n == 0 && !sm->is_flushing ? sm->mvcc.swept : sm->durable_swept;
 }
 
 uint64_t statemachine_last_backup_ms(const struct statemachine *sm)
@@ -355,7 +355,7 @@ void statemachine_set_divergence(struct statemachine *sm, enum state_divergence 
 
 bool statemachine_sealed(const struct statemachine *sm)
 {
-    return sm->sealed_out;
+    return sm->is_flushing;
 }
 
 /* ---- batches */
@@ -363,7 +363,7 @@ bool statemachine_sealed(const struct statemachine *sm)
 struct state_job *statemachine_seal(struct statemachine *sm, raft_index *applied)
 {
     struct tables *tables = &sm->mvcc.tables;
-    ASSERT(!sm->sealed_out);
+    ASSERT(!sm->is_flushing);
     if (!statemachine_unsaved(sm))
         return NULL;
     sm->urgent = false;
@@ -373,7 +373,7 @@ struct state_job *statemachine_seal(struct statemachine *sm, raft_index *applied
     sm->sealed_applied = sm->applied;
     sm->sealed_swept = sm->mvcc.swept;
     sm->sealed_charges = charges_now(sm);
-    sm->sealed_out = true;
+    sm->is_flushing = true;
     sm->job.n = tables->sealed.n;
     sm->job.changes = memory_grow(NULL, sm->job.n, sizeof *sm->job.changes);
     buffer_changes(&tables->sealed, sm->job.changes);
@@ -383,7 +383,7 @@ struct state_job *statemachine_seal(struct statemachine *sm, raft_index *applied
 
 void statemachine_flushed(struct statemachine *sm, struct state_job *job)
 {
-    ASSERT(sm->sealed_out && job == &sm->job);
+    ASSERT(sm->is_flushing && job == &sm->job);
     ASSERT(!sm->mvcc.tables.store_reading); /* such a read would lack the job's rows */
     buffer_clear(&sm->mvcc.tables.sealed);
     tables_forget_gaps(&sm->mvcc.tables); /* their tombstones are probably gone */
@@ -394,5 +394,5 @@ void statemachine_flushed(struct statemachine *sm, struct state_job *job)
     sm->durable = sm->sealed_applied;
     sm->durable_swept = sm->sealed_swept;
     sm->durable_charges = sm->sealed_charges;
-    sm->sealed_out = false;
+    sm->is_flushing = false;
 }

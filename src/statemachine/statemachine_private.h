@@ -84,7 +84,7 @@ struct statemachine {
     uint64_t meta_digest; /* meta_digest_of the state at the applied index */
 
     /* local to this node: no result may depend on it */
-    bool sealed_out;           /* the sealed buffer's batch is in flight */
+    bool is_flushing;          /* the sealed buffer's batch is in flight */
     raft_index sealed_applied; /* that it carries */
     raft_index durable;
     uint64_t sealed_swept, durable_swept;           /* mvcc.swept in that batch, and in the store */

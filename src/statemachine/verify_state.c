@@ -56,7 +56,7 @@ static bool expect_binding(struct check *check, uint64_t lease, struct slice key
     check->bindings +=
         row_checksum(TABLE_LEASE_KEYS, slice_of(buf, LEASE_ID_SIZE + key.size), slice_text(""));
     check->leased_keys++;
-    return lease == check->sm->mvcc.doomed_lease || statemachine_lease(check->sm, lease) != NULL;
+    return lease == check->sm->mvcc.ending_lease || statemachine_lease(check->sm, lease) != NULL;
 }
 
 /* No read looks at a tombstone before the horizon, and the sweep leaves links to them behind. */

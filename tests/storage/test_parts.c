@@ -135,11 +135,11 @@ TEST(a_long_read_holds_few_copies)
 {
     harness_init(&h, KIND_LMDB);
     write_rows(20, 1000, 5000, 1);
-    struct tables tables = { .store = h.state, .sharers = 1 };
+    struct tables tables = { .store = h.state, .batch_depth = 1 };
     ck_assert_int_eq(tables_for_each(&tables, table, get_again, &tables), OK);
     tables_end_read(&tables);
     ck_assert_uint_eq(h.state->copies, 0);
-    tables.sharers = 0;
+    tables.batch_depth = 0;
     tables_end_read(&tables);
 }
 

@@ -75,7 +75,7 @@ static struct slice token_key(uint64_t id, unsigned char out[AUTH_KEY_MAX])
     return slice_of(out, 9);
 }
 
-static uint64_t clock_item(const struct identities *all)
+static uint64_t clock_row_checksum(const struct identities *all)
 {
     unsigned char value[8];
     if (all->clock_ms == 0)
@@ -222,9 +222,9 @@ void auth_store_applied(struct statemachine *sm, const struct record *entry)
         return;
     if (entry->time_ms <= all->clock_ms)
         return;
-    sm->mvcc.tables.sum -= clock_item(all);
+    sm->mvcc.tables.sum -= clock_row_checksum(all);
     all->clock_ms = entry->time_ms;
-    sm->mvcc.tables.sum += clock_item(all);
+    sm->mvcc.tables.sum += clock_row_checksum(all);
     if (all->next_expiry_ms != 0 && all->next_expiry_ms <= all->clock_ms)
         find_next_expiry(all);
 }

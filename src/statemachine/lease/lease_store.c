@@ -34,20 +34,20 @@
 #include <stdlib.h>
 #include <string.h>
 
-struct entry {
+struct stored_lease {
     struct lease lease; /* first: a lease that was passed on is its entry */
-    RB_ENTRY(entry) by_id, by_due, by_term, unused;
+    RB_ENTRY(stored_lease) by_id, by_due, by_renewal, unused;
 };
-RB_HEAD(entries, entry);
-RB_HEAD(due_entries, entry);
-RB_HEAD(term_entries, entry);
-RB_HEAD(unused_entries, entry);
+RB_HEAD(leases_by_id, stored_lease);
+RB_HEAD(leases_by_due, stored_lease);
+RB_HEAD(leases_by_renewal, stored_lease);
+RB_HEAD(unused_leases, stored_lease);
 
 struct leases {
-    struct entries all;
-    struct due_entries due;
-    struct term_entries by_term; /* by renewal: the timed ones first, the new ones last */
-    struct unused_entries unused;
+    struct leases_by_id all;
+    struct leases_by_due due;
+    struct leases_by_renewal by_renewal; /* by renewal: the timed ones first, the new ones last */
+    struct unused_leases unused;
     uint64_t clock_ms;
     uint32_t n, n_new;
     struct budget budget;
@@ -56,12 +56,12 @@ struct leases {
 
 enum { TIMED_PER_ENTRY = 4096 };
 
-static int compare_ids(const struct entry *a, const struct entry *b)
+static int compare_ids(const struct stored_lease *a, const struct stored_lease *b)
 {
     return (a->lease.info.id > b->lease.info.id) - (a->lease.info.id < b->lease.info.id);
 }
 
-static int compare_due(const struct entry *a, const struct entry *b)
+static int compare_due(const struct stored_lease *a, const struct stored_lease *b)
 {
     if (a->lease.term != b->lease.term)
         return a->lease.term > b->lease.term ? 1 : -1;
@@ -70,7 +70,7 @@ static int compare_due(const struct entry *a, const struct entry *b)
 }
 
 /* Among the timed leases, and among the new ones, the shortest comes first. */
-static int compare_terms(const struct entry *a, const struct entry *b)
+static int compare_renewals(const struct stored_lease *a, const struct stored_lease *b)
 {
     uint64_t one = a->lease.renewal, other = b->lease.renewal;
     if (one == other && (one == LEASE_TIMED || one == LEASE_NEW)) {
@@ -81,10 +81,10 @@ static int compare_terms(const struct entry *a, const struct entry *b)
 }
 
 #define OWN static __attribute__((unused)) /* see write_buffer.c */
-RB_GENERATE_INTERNAL(entries, entry, by_id, compare_ids, OWN)
-RB_GENERATE_INTERNAL(due_entries, entry, by_due, compare_due, OWN)
-RB_GENERATE_INTERNAL(term_entries, entry, by_term, compare_terms, OWN)
-RB_GENERATE_INTERNAL(unused_entries, entry, unused, compare_ids, OWN)
+RB_GENERATE_INTERNAL(leases_by_id, stored_lease, by_id, compare_ids, OWN)
+RB_GENERATE_INTERNAL(leases_by_due, stored_lease, by_due, compare_due, OWN)
+RB_GENERATE_INTERNAL(leases_by_renewal, stored_lease, by_renewal, compare_renewals, OWN)
+RB_GENERATE_INTERNAL(unused_leases, stored_lease, unused, compare_ids, OWN)
 
 /* ---- rows */
 
@@ -138,45 +138,45 @@ static void save(struct statemachine *sm, const struct lease *before, const stru
 
 /* ---- in memory */
 
-static struct entry *find(const struct statemachine *sm, uint64_t id)
+static struct stored_lease *find(const struct statemachine *sm, uint64_t id)
 {
-    struct entry probe = { .lease.info.id = id };
-    return RB_FIND(entries, &sm->leases->all, &probe);
+    struct stored_lease probe = { .lease.info.id = id };
+    return RB_FIND(leases_by_id, &sm->leases->all, &probe);
 }
 
-static bool is_unused(const struct entry *entry)
+static bool is_unused(const struct stored_lease *stored)
 {
-    return entry->lease.info.single && entry->lease.n_keys == 0;
+    return stored->lease.info.single && stored->lease.n_keys == 0;
 }
 
 /* The lease must not exist yet. */
 static void keep(struct leases *leases, const struct lease *lease)
 {
-    struct entry *entry = memory_new(sizeof *entry);
-    entry->lease = *lease;
-    RB_INSERT(entries, &leases->all, entry);
-    RB_INSERT(due_entries, &leases->due, entry);
-    RB_INSERT(term_entries, &leases->by_term, entry);
-    if (is_unused(entry))
-        RB_INSERT(unused_entries, &leases->unused, entry);
+    struct stored_lease *stored = memory_new(sizeof *stored);
+    stored->lease = *lease;
+    RB_INSERT(leases_by_id, &leases->all, stored);
+    RB_INSERT(leases_by_due, &leases->due, stored);
+    RB_INSERT(leases_by_renewal, &leases->by_renewal, stored);
+    if (is_unused(stored))
+        RB_INSERT(unused_leases, &leases->unused, stored);
     leases->n++;
     leases->n_new += lease->renewal == LEASE_NEW;
     leases->n_keys += lease->n_keys;
     budget_add(&leases->budget, CLIENT_IDENTITY | lease->info.owner, 1);
 }
 
-static void forget(struct leases *leases, struct entry *entry)
+static void forget(struct leases *leases, struct stored_lease *stored)
 {
     leases->n--;
-    leases->n_new -= entry->lease.renewal == LEASE_NEW;
-    leases->n_keys -= entry->lease.n_keys;
-    budget_add(&leases->budget, CLIENT_IDENTITY | entry->lease.info.owner, -1);
-    RB_REMOVE(entries, &leases->all, entry);
-    RB_REMOVE(due_entries, &leases->due, entry);
-    RB_REMOVE(term_entries, &leases->by_term, entry);
-    if (is_unused(entry))
-        RB_REMOVE(unused_entries, &leases->unused, entry);
-    free(entry);
+    leases->n_new -= stored->lease.renewal == LEASE_NEW;
+    leases->n_keys -= stored->lease.n_keys;
+    budget_add(&leases->budget, CLIENT_IDENTITY | stored->lease.info.owner, -1);
+    RB_REMOVE(leases_by_id, &leases->all, stored);
+    RB_REMOVE(leases_by_due, &leases->due, stored);
+    RB_REMOVE(leases_by_renewal, &leases->by_renewal, stored);
+    if (is_unused(stored))
+        RB_REMOVE(unused_leases, &leases->unused, stored);
+    free(stored);
 }
 
 /* ---- with their rows */
@@ -195,17 +195,17 @@ static enum err create(struct statemachine *sm, const struct lease_info *info)
 
 void leases_drop(struct statemachine *sm, uint64_t id)
 {
-    struct entry *entry = find(sm, id);
-    if (entry == NULL)
+    struct stored_lease *stored = find(sm, id);
+    if (stored == NULL)
         return;
-    save(sm, &entry->lease, NULL);
-    forget(sm->leases, entry);
+    save(sm, &stored->lease, NULL);
+    forget(sm->leases, stored);
 }
 
 /* Keeps only its keys. */
 static void replace(struct statemachine *sm, const struct lease_info *info, uint64_t renewal)
 {
-    struct entry *old = find(sm, info->id);
+    struct stored_lease *old = find(sm, info->id);
     const struct lease lease = { .info = *info,
                                  .n_keys = old != NULL ? old->lease.n_keys : 0,
                                  .renewal = renewal };
@@ -227,17 +227,17 @@ static void bind_key(struct statemachine *sm, uint64_t id, struct slice key, int
 {
     unsigned char buf[LEASE_ID_SIZE + KEY_SIZE_MAX];
     const struct slice empty = slice_of("", 0);
-    struct entry *entry = find(sm, id);
-    if (entry == NULL) /* only in a state that was tampered with */
+    struct stored_lease *stored = find(sm, id);
+    if (stored == NULL) /* only in a state that was tampered with */
         return;
-    const struct lease before = entry->lease;
-    if (is_unused(entry))
-        RB_REMOVE(unused_entries, &sm->leases->unused, entry);
-    entry->lease.n_keys += (uint64_t)change;
+    const struct lease before = stored->lease;
+    if (is_unused(stored))
+        RB_REMOVE(unused_leases, &sm->leases->unused, stored);
+    stored->lease.n_keys += (uint64_t)change;
     sm->leases->n_keys += (uint64_t)change;
-    if (is_unused(entry))
-        RB_INSERT(unused_entries, &sm->leases->unused, entry);
-    save(sm, &before, &entry->lease);
+    if (is_unused(stored))
+        RB_INSERT(unused_leases, &sm->leases->unused, stored);
+    save(sm, &before, &stored->lease);
     tables_replace(&sm->mvcc.tables, TABLE_LEASE_KEYS, row_key(id, key, buf),
                    change > 0 ? NO_ROW : empty, change > 0 ? empty : NO_ROW);
 }
@@ -302,13 +302,13 @@ enum err leases_authorize(struct statemachine *sm, uint64_t id, uint64_t token,
 enum err leases_prepare(struct statemachine *sm, const struct kv_op *op, uint64_t as,
                         uint64_t *work, int64_t *read_left)
 {
-    const struct entry *entry = find(sm, op->lease);
+    const struct stored_lease *stored = find(sm, op->lease);
     if (op->ttl_ms == 0) {
-        bool usable = entry != NULL && !entry->lease.info.single;
+        bool usable = stored != NULL && !stored->lease.info.single;
         return usable ? leases_authorize(sm, op->lease, as, ACCESS_WRITE, work, read_left)
                       : ERR_NO_LEASE;
     }
-    if (entry != NULL) /* only a repeated entry can have this id */
+    if (stored != NULL) /* only a repeated entry can have this id */
         return ERR_BAD_REQUEST;
     return create(sm, &(struct lease_info){
                           .id = op->lease, .ttl_ms = op->ttl_ms, .owner = as, .single = true });
@@ -327,8 +327,8 @@ void leases_undo_move(void *arg, struct slice key, uint64_t had, uint64_t has)
 {
     struct statemachine *sm = arg;
     leases_move(sm, key, had, has);
-    const struct entry *entry = had != 0 ? find(sm, had) : NULL;
-    if (entry != NULL && is_unused(entry))
+    const struct stored_lease *stored = had != 0 ? find(sm, had) : NULL;
+    if (stored != NULL && is_unused(stored))
         leases_drop(sm, had);
 }
 
@@ -359,7 +359,7 @@ void leases_applied(struct statemachine *sm, uint64_t *work)
 {
     uint32_t max = version_rules(statemachine_version(sm))->steps_max - 1; /* as in a batch */
     for (uint32_t i = 0; i < max && !RB_EMPTY(&sm->leases->unused); i++) {
-        leases_drop(sm, RB_MIN(unused_entries, &sm->leases->unused)->lease.info.id);
+        leases_drop(sm, RB_MIN(unused_leases, &sm->leases->unused)->lease.info.id);
         work_spend(work, WORK_RECORD);
     }
 }
@@ -417,18 +417,18 @@ void leases_grant(struct statemachine *sm, const struct command *command,
                   struct command_result *result)
 {
     struct lease_info info = command->lease;
-    const struct entry *entry = find(sm, info.id);
+    const struct stored_lease *stored = find(sm, info.id);
     info.owner = command->as;
     info.single = false;
     info.granted = result->index;
-    if (entry == NULL)
+    if (stored == NULL)
         result->err = create(sm, &info);
-    else if (entry->lease.info.owner != info.owner || entry->lease.info.ttl_ms != info.ttl_ms)
+    else if (stored->lease.info.owner != info.owner || stored->lease.info.ttl_ms != info.ttl_ms)
         result->err = ERR_BAD_REQUEST;
     if (result->err != OK)
         return;
     result->results[0] =
-        (struct kv_result){ .type = KV_SET, .created = entry == NULL, .lease_id = info.id };
+        (struct kv_result){ .type = KV_SET, .created = stored == NULL, .lease_id = info.id };
     result->n = 1;
 }
 
@@ -439,12 +439,12 @@ raft_index lease_grant_index(const struct lease *lease)
 
 enum err leases_check_end(const struct statemachine *sm, const struct command *command)
 {
-    const struct entry *entry = find(sm, command->lease.id);
-    if (entry == NULL)
+    const struct stored_lease *stored = find(sm, command->lease.id);
+    if (stored == NULL)
         return ERR_NO_LEASE;
-    if (command->if_unused && entry->lease.n_keys > 0)
+    if (command->if_unused && stored->lease.n_keys > 0)
         return ERR_CONDITION_FAILED;
-    raft_index granted = lease_grant_index(&entry->lease);
+    raft_index granted = lease_grant_index(&stored->lease);
     return command->lease.granted == 0 || command->lease.granted == granted ? OK : ERR_NO_LEASE;
 }
 
@@ -467,56 +467,56 @@ void leases_set_imported(struct statemachine *sm, const struct lease_info *info)
 
 void leases_reset_imported(struct statemachine *sm)
 {
-    struct entry *entry, *next;
-    RB_FOREACH_SAFE (entry, entries, &sm->leases->all, next)
-        if (!entry->lease.info.single)
-            set_placeholder(sm, entry->lease.info.id, sm->term);
+    struct stored_lease *stored, *next;
+    RB_FOREACH_SAFE (stored, leases_by_id, &sm->leases->all, next)
+        if (!stored->lease.info.single)
+            set_placeholder(sm, stored->lease.info.id, sm->term);
 }
 
 /* ---- the lease clock */
 
-static void set_renewal(struct statemachine *sm, struct entry *entry, uint64_t renewal,
+static void set_renewal(struct statemachine *sm, struct stored_lease *stored, uint64_t renewal,
                         uint64_t silent_since_ms)
 {
-    const struct lease before = entry->lease;
-    RB_REMOVE(term_entries, &sm->leases->by_term, entry);
+    const struct lease before = stored->lease;
+    RB_REMOVE(leases_by_renewal, &sm->leases->by_renewal, stored);
     sm->leases->n_new -= before.renewal == LEASE_NEW;
-    entry->lease.renewal = renewal;
-    entry->lease.silent_since_ms = silent_since_ms;
-    RB_INSERT(term_entries, &sm->leases->by_term, entry);
-    save(sm, &before, &entry->lease);
+    stored->lease.renewal = renewal;
+    stored->lease.silent_since_ms = silent_since_ms;
+    RB_INSERT(leases_by_renewal, &sm->leases->by_renewal, stored);
+    save(sm, &before, &stored->lease);
 }
 
 enum err leases_renew(struct statemachine *sm, uint64_t id)
 {
-    struct entry *entry = find(sm, id);
-    if (entry == NULL)
+    struct stored_lease *stored = find(sm, id);
+    if (stored == NULL)
         return ERR_NO_LEASE;
-    set_renewal(sm, entry, sm->term, 0);
+    set_renewal(sm, stored, sm->term, 0);
     return OK;
 }
 
 void leases_forget_silence(struct statemachine *sm)
 {
-    struct entry *entry;
-    RB_FOREACH (entry, entries, &sm->leases->all) {
-        set_renewal(sm, entry, sm->term, 0);
-        statemachine_lease_due(sm, &entry->lease, 0, 0);
+    struct stored_lease *stored;
+    RB_FOREACH (stored, leases_by_id, &sm->leases->all) {
+        set_renewal(sm, stored, sm->term, 0);
+        statemachine_lease_due(sm, &stored->lease, 0, 0);
     }
 }
 
 /* The first with at least this `renewal`, or NULL. */
-static struct entry *first_renewed(const struct statemachine *sm, uint64_t renewal)
+static struct stored_lease *first_renewed(const struct statemachine *sm, uint64_t renewal)
 {
-    struct entry probe = { .lease.renewal = renewal };
-    return RB_NFIND(term_entries, &sm->leases->by_term, &probe);
+    struct stored_lease probe = { .lease.renewal = renewal };
+    return RB_NFIND(leases_by_renewal, &sm->leases->by_renewal, &probe);
 }
 
 /* One that was last renewed before this term, and is not timed yet; or NULL. */
-static struct entry *first_untimed(const struct statemachine *sm, raft_term term)
+static struct stored_lease *first_untimed(const struct statemachine *sm, raft_term term)
 {
-    struct entry *entry = first_renewed(sm, LEASE_TIMED + 1);
-    return entry != NULL && entry->lease.renewal < term ? entry : NULL;
+    struct stored_lease *stored = first_renewed(sm, LEASE_TIMED + 1);
+    return stored != NULL && stored->lease.renewal < term ? stored : NULL;
 }
 
 static struct slice clock_row(uint64_t clock_ms, unsigned char out[8])
@@ -530,15 +530,15 @@ void leases_advance_clock(struct statemachine *sm, const struct command *command
 {
     unsigned char key[LEASE_ID_SIZE], old[8], row[8];
     uint64_t clock_ms = sm->leases->clock_ms;
-    struct entry *entry, *next = first_renewed(sm, LEASE_NEW);
+    struct stored_lease *stored, *next = first_renewed(sm, LEASE_NEW);
     int n = 0;
-    for (; n < TIMED_PER_ENTRY && (entry = first_untimed(sm, sm->term)) != NULL; n++)
-        set_renewal(sm, entry, LEASE_TIMED, clock_ms);
+    for (; n < TIMED_PER_ENTRY && (stored = first_untimed(sm, sm->term)) != NULL; n++)
+        set_renewal(sm, stored, LEASE_TIMED, clock_ms);
     sm->leases->clock_ms += command->elapsed_ms;
-    for (; n < TIMED_PER_ENTRY && (entry = next) != NULL; n++) {
-        next = RB_NEXT(term_entries, &sm->leases->by_term, entry);
-        if (entry->lease.info.granted <= command->granted_up_to)
-            set_renewal(sm, entry, LEASE_TIMED, sm->leases->clock_ms);
+    for (; n < TIMED_PER_ENTRY && (stored = next) != NULL; n++) {
+        next = RB_NEXT(leases_by_renewal, &sm->leases->by_renewal, stored);
+        if (stored->lease.info.granted <= command->granted_up_to)
+            set_renewal(sm, stored, LEASE_TIMED, sm->leases->clock_ms);
     }
     work_spend(work, WORK_RECORD * (uint64_t)n);
     tables_replace(&sm->mvcc.tables, TABLE_LEASES, row_key(0, NO_ROW, key),
@@ -552,7 +552,7 @@ uint64_t statemachine_lease_clock(const struct statemachine *sm)
 
 static uint64_t shortest_ttl_ms(const struct statemachine *sm, uint64_t renewal)
 {
-    const struct entry *first = first_renewed(sm, renewal);
+    const struct stored_lease *first = first_renewed(sm, renewal);
     bool found = first != NULL && first->lease.renewal == renewal;
     return found ? first->lease.info.ttl_ms : UINT64_MAX;
 }
@@ -569,8 +569,8 @@ uint64_t statemachine_silent_ttl_ms(const struct statemachine *sm, raft_term ter
 /* Once reads show that its keys are gone, a lease must not be renewed. */
 struct lease *statemachine_lease(const struct statemachine *sm, uint64_t id)
 {
-    struct entry *entry = find(sm, id);
-    return entry != NULL && id != sm->mvcc.doomed_lease ? &entry->lease : NULL;
+    struct stored_lease *stored = find(sm, id);
+    return stored != NULL && id != sm->mvcc.ending_lease ? &stored->lease : NULL;
 }
 
 bool leases_is_lock_key(const struct statemachine *sm, struct slice key)
@@ -581,10 +581,10 @@ bool leases_is_lock_key(const struct statemachine *sm, struct slice key)
 
 struct key_lease statemachine_key_lease(const struct statemachine *sm, uint64_t id)
 {
-    const struct entry *entry = id != 0 ? find(sm, id) : NULL;
-    if (entry == NULL)
+    const struct stored_lease *stored = id != 0 ? find(sm, id) : NULL;
+    if (stored == NULL)
         return (struct key_lease){ id != 0 ? LEASE_TTL_UNKNOWN_MS : 0, false };
-    return (struct key_lease){ entry->lease.info.ttl_ms, entry->lease.info.single };
+    return (struct key_lease){ stored->lease.info.ttl_ms, stored->lease.info.single };
 }
 
 uint64_t statemachine_count_leases(const struct statemachine *sm, uint64_t *keys)
@@ -595,25 +595,26 @@ uint64_t statemachine_count_leases(const struct statemachine *sm, uint64_t *keys
 
 struct lease *statemachine_next_lease(const struct statemachine *sm, uint64_t id)
 {
-    struct entry probe = { .lease.info.id = id + 1 };
-    struct entry *entry = id < UINT64_MAX ? RB_NFIND(entries, &sm->leases->all, &probe) : NULL;
-    return entry != NULL ? &entry->lease : NULL;
+    struct stored_lease probe = { .lease.info.id = id + 1 };
+    struct stored_lease *stored =
+        id < UINT64_MAX ? RB_NFIND(leases_by_id, &sm->leases->all, &probe) : NULL;
+    return stored != NULL ? &stored->lease : NULL;
 }
 
 struct lease *statemachine_first_due(const struct statemachine *sm)
 {
-    struct entry *entry = RB_MIN(due_entries, &sm->leases->due);
-    return entry != NULL ? &entry->lease : NULL;
+    struct stored_lease *stored = RB_MIN(leases_by_due, &sm->leases->due);
+    return stored != NULL ? &stored->lease : NULL;
 }
 
 void statemachine_lease_due(struct statemachine *sm, struct lease *lease, raft_term term,
                             uint64_t due_ms)
 {
-    struct entry *entry = (struct entry *)lease;
-    RB_REMOVE(due_entries, &sm->leases->due, entry);
+    struct stored_lease *stored = (struct stored_lease *)lease;
+    RB_REMOVE(leases_by_due, &sm->leases->due, stored);
     lease->term = term;
     lease->due_ms = due_ms;
-    RB_INSERT(due_entries, &sm->leases->due, entry);
+    RB_INSERT(leases_by_due, &sm->leases->due, stored);
 }
 
 /* ---- load and free */

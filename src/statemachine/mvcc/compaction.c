@@ -132,7 +132,7 @@ static void restart_sweep(struct mvcc *mvcc)
 
 void mvcc_jump(struct mvcc *mvcc, uint64_t revision, uint64_t time_ms)
 {
-    ASSERT(mvcc->sub == 0 && revision >= mvcc->revision);
+    ASSERT(mvcc->unfinished_changes == 0 && revision >= mvcc->revision);
     if (revision != mvcc->horizon)
         restart_sweep(mvcc);
     mvcc->revision = mvcc->compacted = mvcc->horizon = revision;
@@ -218,10 +218,10 @@ static enum err forget_deleted(struct mvcc *mvcc, struct slice position, uint64_
                          tombstone.key.size / WORK_BUFFER_BYTES);
     err = tables_get(&mvcc->tables, TABLE_DELETED, tombstone.key, &row);
     /* Many tombstones in one revision indicate a range delete. */
-    mvcc->tables.open.dense = tombstone.at.sub > 0;
+    mvcc->tables.open.writes_adjacent_keys = tombstone.at.sub > 0;
     if (err == OK && slice_equal(row, position))
         buffer_delete(&mvcc->tables.open, TABLE_DELETED, tombstone.key);
-    mvcc->tables.open.dense = false;
+    mvcc->tables.open.writes_adjacent_keys = false;
     return err == ERR_NOT_FOUND ? OK : err;
 }
 

@@ -47,7 +47,7 @@ struct mvcc {
     struct tables tables;
 
     /* Equal on all nodes.  Those before `revision` include the unfinished revision. */
-    uint32_t sub;                         /* its changes so far */
+    uint32_t unfinished_changes;          /* its changes so far */
     uint64_t keys, data_bytes;            /* live keys, and their key_data_bytes */
     uint64_t charged, prepaid;            /* see struct charges */
     uint64_t offset;                      /* change_row_weight of all changes ever made */
@@ -58,9 +58,9 @@ struct mvcc {
     uint64_t revision_ms, compacted_ms;   /* the times of `revision` and of `compacted` */
 
     /* Local: no answer depends on these. */
-    struct kv_position last_delete;           /* later views need not look at TABLE_DELETED */
-    struct blob *doomed_lower, *doomed_upper; /* see mvcc_doom; or NULL */
-    uint64_t doomed_lease;                    /* see mvcc_doom_lease; or 0 */
+    struct kv_position last_delete;               /* later views need not look at TABLE_DELETED */
+    struct blob *deleting_lower, *deleting_upper; /* see mvcc_publish_range_delete; or NULL */
+    uint64_t ending_lease;                        /* see mvcc_publish_lease_end; or 0 */
     uint64_t horizon, swept;     /* targets of the latest sweep, and of the last one to finish */
     struct kv_position sweep_at; /* the next change that it looks at */
     struct sweep_queue obsolete; /* changes that the sweep has yet to delete */
@@ -133,12 +133,12 @@ static inline void mvcc_spend_step(struct mvcc *mvcc, const struct walk *walk, u
 /* The view with all changes so far, and the position of the next one. */
 static inline struct kv_position mvcc_end(const struct mvcc *mvcc)
 {
-    return (struct kv_position){ mvcc->revision + 1, mvcc->sub };
+    return (struct kv_position){ mvcc->revision + 1, mvcc->unfinished_changes };
 }
 
 static inline uint64_t mvcc_readable_revision(const struct mvcc *mvcc)
 {
-    return mvcc->revision + (mvcc->doomed_lower != NULL || mvcc->doomed_lease != 0);
+    return mvcc->revision + (mvcc->deleting_lower != NULL || mvcc->ending_lease != 0);
 }
 
 /* ---- versions.c: one key */
@@ -174,8 +174,8 @@ MUST_CHECK enum err mvcc_read_change(struct mvcc *mvcc, struct kv_position at, s
 struct version version_of(const struct change_row *change);
 struct kv_item version_item(struct slice key, const struct version *version, bool with_value);
 
-bool mvcc_is_doomed(const struct mvcc *mvcc, struct kv_position view, struct slice key);
-bool mvcc_has_doomed_lease(const struct mvcc *mvcc, struct kv_position view,
+bool mvcc_is_in_deleting_range(const struct mvcc *mvcc, struct kv_position view, struct slice key);
+bool mvcc_has_ending_lease(const struct mvcc *mvcc, struct kv_position view,
                            const struct index_row *row);
 /* ERR_COMPACTED if the view is before the horizon. */
 MUST_CHECK enum err mvcc_check_view(const struct mvcc *mvcc, struct kv_position view);
@@ -224,9 +224,10 @@ typedef void lease_undo_fn(void *arg, struct slice key, uint64_t had, uint64_t h
 MUST_CHECK enum err mvcc_undo(struct mvcc *mvcc, lease_undo_fn *fn, void *arg, uint64_t *work);
 /* Declares that the rest of the unfinished revision only deletes this range.  Reads can then see
  * the revision, by skipping the range. */
-void mvcc_doom(struct mvcc *mvcc, struct slice lower, struct slice upper);
-void mvcc_doom_lease(struct mvcc *mvcc, uint64_t lease); /* the same for the keys of a lease */
-void mvcc_commit(struct mvcc *mvcc); /* without a change, there is no new revision */
+void mvcc_publish_range_delete(struct mvcc *mvcc, struct slice lower, struct slice upper);
+void mvcc_publish_lease_end(struct mvcc *mvcc,
+                            uint64_t lease); /* the same for the keys of a lease */
+void mvcc_commit(struct mvcc *mvcc);         /* without a change, there is no new revision */
 /* For imports, when the latest revision is compacted: these put and delete a key without a new
  * revision.  The key to load is absent, and has a revision up to the latest.  `sub` must be above
  * that of every change so far. */

@@ -29,7 +29,7 @@ struct listing {
     uint64_t *work;
     const struct pattern *pattern; /* or NULL */
     struct walk live, deleted;
-    bool has_leapt; /* the walks are obsolete */
+    bool must_seek; /* the walks are obsolete */
 };
 
 /* ---- queries and results */
@@ -103,19 +103,19 @@ static struct slice folder_of(const struct listing *listing, struct slice key)
 }
 
 /* Continues beyond this range of keys. */
-static void leap_over(struct listing *listing, struct slice lower, struct slice upper)
+static void skip_range(struct listing *listing, struct slice lower, struct slice upper)
 {
     struct blob *bound = blob_copy(listing->query->descending ? lower : upper);
     blob_unref(listing->result->bound);
     listing->result->bound = bound;
     listing->result->complete = bound->size == 0;
-    listing->has_leapt = true;
+    listing->must_seek = true;
 }
 
-static void leap_over_folder(struct listing *listing, struct slice folder)
+static void skip_folder(struct listing *listing, struct slice folder)
 {
     unsigned char buf[KEY_SIZE_MAX];
-    leap_over(listing, folder, slice_prefix_end(folder, buf));
+    skip_range(listing, folder, slice_prefix_end(folder, buf));
 }
 
 /* ---- one key */
@@ -186,7 +186,8 @@ static enum err add_if_changed(struct listing *listing, struct slice key,
     const struct mvcc *mvcc = listing->mvcc;
     struct kv_position latest = kv_view_at(mvcc_readable_revision(mvcc));
     bool changed = !kv_position_before(row->at, listing->view) ||
-                   mvcc_is_doomed(mvcc, latest, key) || mvcc_has_doomed_lease(mvcc, latest, row);
+                   mvcc_is_in_deleting_range(mvcc, latest, key) ||
+                   mvcc_has_ending_lease(mvcc, latest, row);
     listing->result->unchanged += !changed;
     return changed ? add_item(listing, key, &(struct version){ 0 }) : OK;
 }
@@ -203,7 +204,7 @@ static enum err add_entry(struct listing *listing, struct slice key, struct vers
     else
         err = add_item(listing, key, version);
     if (folder.size > 0 && !listing->result->complete)
-        leap_over_folder(listing, folder);
+        skip_folder(listing, folder);
     return err;
 }
 
@@ -220,7 +221,7 @@ static enum err visit(struct listing *listing, const struct walk *walk)
     struct version version = { .value = NO_ROW };
     bool is_live = walk == &listing->live;
     enum err err = OK;
-    if (walk->is_tombstone || mvcc_is_doomed(listing->mvcc, listing->view, walk->key))
+    if (walk->is_tombstone || mvcc_is_in_deleting_range(listing->mvcc, listing->view, walk->key))
         return OK;
     if (listing->pattern != NULL && !matches(listing, walk->key))
         return OK;
@@ -232,7 +233,7 @@ static enum err visit(struct listing *listing, const struct walk *walk)
                                                    : position_decode(walk->row, &version.row.at)))
         return ERR_CORRUPT;
     work_spend(listing->work, WORK_ITEM + walk->key.size / WORK_READ_BYTES);
-    if (mvcc_has_doomed_lease(listing->mvcc, listing->view, &version.row))
+    if (mvcc_has_ending_lease(listing->mvcc, listing->view, &version.row))
         return OK;
     if (listing->query->changed_only)
         return add_if_changed(listing, walk->key, &version.row);
@@ -261,7 +262,7 @@ static int merge_order(const struct listing *listing)
 static enum err count_many(struct listing *listing)
 {
     uint64_t n = *listing->work;
-    if (!listing->live.range.keys_only || listing->mvcc->doomed_lower != NULL || n == 0 ||
+    if (!listing->live.range.keys_only || listing->mvcc->deleting_lower != NULL || n == 0 ||
         listing->pattern != NULL)
         return OK;
     enum err err = walk_skip_keys(&listing->live, &n);
@@ -295,10 +296,10 @@ static enum err merge(struct listing *listing)
         struct walk *walk = order < 0 || (order == 0 && !live->is_tombstone) ? live : deleted;
         struct slice key = walk->key;
         err = walk == deleted ? try_live_key_first(listing) : OK;
-        if (err == OK && !result->complete && !listing->has_leapt)
+        if (err == OK && !result->complete && !listing->must_seek)
             err = visit(listing, walk);
         mvcc_spend_step(listing->mvcc, walk, listing->work);
-        if (err != OK || result->complete || listing->has_leapt)
+        if (err != OK || result->complete || listing->must_seek)
             return err;
         if (order <= 0)
             err = walk_next(live);
@@ -312,7 +313,7 @@ static enum err merge(struct listing *listing)
         }
     }
     if (listing->query->reader != NULL)
-        leap_over(listing, live->range.lower, live->range.upper);
+        skip_range(listing, live->range.lower, live->range.upper);
     else
         result->complete = true;
     return OK;
@@ -344,14 +345,14 @@ static enum err walk_rest(struct listing *listing)
         .after = listing->result->last != NULL ? blob_slice(listing->result->last) : query->after,
         .backward = query->descending,
         .keys_only =
-            query->count_only && is_latest && mvcc->doomed_lease == 0 && query->delimiter.size == 0,
+            query->count_only && is_latest && mvcc->ending_lease == 0 && query->delimiter.size == 0,
     };
     list_query_range(query, bufs[0], &range.lower, &range.upper);
     if (!find_rest(listing, bufs[1], &range)) {
         listing->result->complete = true;
         return OK;
     }
-    listing->has_leapt = false;
+    listing->must_seek = false;
     enum err err = walk_open(&listing->live, &mvcc->tables, TABLE_KEYS, &range);
     mvcc_spend(mvcc, listing->work,
                WORK_LOOKUP + key_extra_work(range.after) + key_extra_work(range.lower));
@@ -377,7 +378,7 @@ enum err mvcc_list(struct mvcc *mvcc, struct kv_position view, const struct list
         return err;
     listing.pattern = mvcc_compile(query->match, &pattern, work);
     if (folder.size > 0 && result->bound == NULL) {
-        leap_over_folder(&listing, folder);
+        skip_folder(&listing, folder);
         if (result->complete)
             return OK;
     }

@@ -24,7 +24,7 @@ static enum err begin_read(struct tables *tables)
 void tables_end_read(struct tables *tables)
 {
     tables_release(tables, 0);
-    if (!tables->store_reading || tables->sharers > 0)
+    if (!tables->store_reading || tables->batch_depth > 0)
         return;
     tables->store->ops->read_end(tables->store);
     tables->store_reading = false;

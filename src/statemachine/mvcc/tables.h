@@ -17,9 +17,9 @@
 struct tables {
     struct state_store *store;
     struct write_buffer open, sealed;
-    bool store_reading; /* the first access begins a read of the store */
-    unsigned sharers;   /* while there are any, that read is not ended */
-    uint64_t sum;       /* of the checksums of all rows in replicated tables, modulo 2^64 */
+    bool store_reading;   /* the first access begins a read of the store */
+    unsigned batch_depth; /* while there are any, that read is not ended */
+    uint64_t sum;         /* of the checksums of all rows in replicated tables, modulo 2^64 */
     /* Only for tables whose rows are all created by tables_replace, which splits the gaps. */
     struct key_gaps gaps[STATE_TABLES];
 };

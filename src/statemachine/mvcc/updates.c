@@ -87,7 +87,7 @@ static void append(struct mvcc *mvcc, struct change_row *change, uint64_t *work)
         buffer_put(open, TABLE_VERSIONS, version_key(change->key, change->at, buf), 0, true);
     mvcc->offset += change_row_weight(change);
     mvcc->charged += change_row_charge(change);
-    mvcc->sub++;
+    mvcc->unfinished_changes++;
     spend_work(change, work);
 }
 
@@ -132,12 +132,12 @@ static void insert(struct mvcc *mvcc, struct change_row *change, uint64_t *work)
 {
     unsigned char buf[POSITION_SIZE];
     struct write_buffer *open = &mvcc->tables.open;
-    ASSERT(mvcc->sub == 0 && mvcc->horizon == mvcc->revision);
+    ASSERT(mvcc->unfinished_changes == 0 && mvcc->horizon == mvcc->revision);
     change->offset = mvcc->offset;
-    open->scattered = true;
+    open->inserts_old_changes = true;
     change_row_encode(change, buffer_put(open, TABLE_REVISIONS, position_encode(change->at, buf),
                                          change_row_size(change), true));
-    open->scattered = false;
+    open->inserts_old_changes = false;
     mvcc->charged += change_row_charge(change);
     mvcc->compacted_offset = mvcc->offset += change_row_weight(change);
     spend_work(change, work);
@@ -195,8 +195,8 @@ enum err mvcc_undo(struct mvcc *mvcc, lease_undo_fn *fn, void *arg, uint64_t *wo
     unsigned char buf[VERSION_KEY_MAX];
     struct write_buffer *open = &mvcc->tables.open;
     struct change_row change, previous = { 0 };
-    ASSERT(mvcc->sub > 0 && mvcc_readable_revision(mvcc) == mvcc->revision);
-    mvcc->sub--;
+    ASSERT(mvcc->unfinished_changes > 0 && mvcc_readable_revision(mvcc) == mvcc->revision);
+    mvcc->unfinished_changes--;
     enum err err = mvcc_read_change(mvcc, mvcc_end(mvcc), NO_ROW, &change, work);
     if (err == OK && change.replaces)
         err = mvcc_read_change(mvcc, change.previous, change.key, &previous, work);
@@ -225,41 +225,41 @@ enum err mvcc_undo(struct mvcc *mvcc, lease_undo_fn *fn, void *arg, uint64_t *wo
 
 /* ---- finishing */
 
-static void forget_doomed(struct mvcc *mvcc)
+static void forget_deleting_range(struct mvcc *mvcc)
 {
-    blob_unref(mvcc->doomed_lower);
-    blob_unref(mvcc->doomed_upper);
-    mvcc->doomed_lower = mvcc->doomed_upper = NULL;
+    blob_unref(mvcc->deleting_lower);
+    blob_unref(mvcc->deleting_upper);
+    mvcc->deleting_lower = mvcc->deleting_upper = NULL;
 }
 
-void mvcc_doom(struct mvcc *mvcc, struct slice lower, struct slice upper)
+void mvcc_publish_range_delete(struct mvcc *mvcc, struct slice lower, struct slice upper)
 {
-    ASSERT(mvcc->sub > 0);
-    forget_doomed(mvcc);
-    mvcc->doomed_lower = blob_copy(lower);
-    mvcc->doomed_upper = blob_copy(upper);
+    ASSERT(mvcc->unfinished_changes > 0);
+    forget_deleting_range(mvcc);
+    mvcc->deleting_lower = blob_copy(lower);
+    mvcc->deleting_upper = blob_copy(upper);
 }
 
-void mvcc_doom_lease(struct mvcc *mvcc, uint64_t lease)
+void mvcc_publish_lease_end(struct mvcc *mvcc, uint64_t lease)
 {
-    ASSERT(mvcc->sub > 0);
-    mvcc->doomed_lease = lease;
+    ASSERT(mvcc->unfinished_changes > 0);
+    mvcc->ending_lease = lease;
 }
 
 void mvcc_commit(struct mvcc *mvcc)
 {
-    if (mvcc->sub > 0)
+    if (mvcc->unfinished_changes > 0)
         mvcc->revision_ms = mvcc->time_ms;
-    mvcc->revision += mvcc->sub > 0;
-    mvcc->sub = 0;
-    mvcc->doomed_lease = 0;
-    if (mvcc->doomed_lower != NULL)
-        forget_doomed(mvcc);
+    mvcc->revision += mvcc->unfinished_changes > 0;
+    mvcc->unfinished_changes = 0;
+    mvcc->ending_lease = 0;
+    if (mvcc->deleting_lower != NULL)
+        forget_deleting_range(mvcc);
 }
 
 void mvcc_fini(struct mvcc *mvcc)
 {
-    forget_doomed(mvcc);
+    forget_deleting_range(mvcc);
     free(mvcc->obsolete.heap);
     tables_forget_gaps(&mvcc->tables);
     buffer_clear(&mvcc->tables.open);

@@ -41,17 +41,18 @@ enum err mvcc_check_view(const struct mvcc *mvcc, struct kv_position view)
     return view.revision <= mvcc->horizon ? ERR_COMPACTED : OK;
 }
 
-bool mvcc_is_doomed(const struct mvcc *mvcc, struct kv_position view, struct slice key)
+bool mvcc_is_in_deleting_range(const struct mvcc *mvcc, struct kv_position view, struct slice key)
 {
-    return view.revision > mvcc->revision + 1 && mvcc->doomed_lower != NULL &&
-           kv_range_contains(blob_slice(mvcc->doomed_lower), blob_slice(mvcc->doomed_upper), key);
+    return view.revision > mvcc->revision + 1 && mvcc->deleting_lower != NULL &&
+           kv_range_contains(blob_slice(mvcc->deleting_lower), blob_slice(mvcc->deleting_upper),
+                             key);
 }
 
-bool mvcc_has_doomed_lease(const struct mvcc *mvcc, struct kv_position view,
+bool mvcc_has_ending_lease(const struct mvcc *mvcc, struct kv_position view,
                            const struct index_row *row)
 {
     return view.revision > mvcc->revision + 1 && row->lease != 0 &&
-           row->lease == mvcc->doomed_lease;
+           row->lease == mvcc->ending_lease;
 }
 
 enum err mvcc_read_change(struct mvcc *mvcc, struct kv_position at, struct slice key,
@@ -204,14 +205,14 @@ enum err mvcc_find(struct mvcc *mvcc, struct kv_position view, struct slice key,
 {
     struct slice row;
     mvcc_spend(mvcc, work, WORK_LOOKUP + key_extra_work(key));
-    if (mvcc_is_doomed(mvcc, view, key))
+    if (mvcc_is_in_deleting_range(mvcc, view, key))
         return ERR_KEY_NOT_FOUND;
     enum err err = tables_get(&mvcc->tables, TABLE_KEYS, key, &row);
     if (err != OK)
         return err == ERR_NOT_FOUND ? find_deleted(mvcc, view, key, out, work) : err;
     if (!index_row_decode(row, &out->row))
         return ERR_CORRUPT;
-    if (mvcc_has_doomed_lease(mvcc, view, &out->row))
+    if (mvcc_has_ending_lease(mvcc, view, &out->row))
         return ERR_KEY_NOT_FOUND;
     out->value = NO_ROW;
     return kv_position_before(out->row.at, view)

@@ -159,8 +159,8 @@ static uint8_t page_share_of(const struct write_buffer *buffer, enum state_table
                              struct buffer_node *node)
 {
     if (table != TABLE_REVISIONS)
-        return buffer->dense ? 1 : PAGE_SHARES;
-    if (!node->tombstone && !buffer->scattered)
+        return buffer->writes_adjacent_keys ? 1 : PAGE_SHARES;
+    if (!node->tombstone && !buffer->inserts_old_changes)
         return 0;
     if (!has_neighbour(node))
         return PAGE_SHARES;

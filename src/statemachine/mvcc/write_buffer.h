@@ -42,9 +42,9 @@ struct write_buffer { /* zeros: empty */
     uint64_t bytes, appended_bytes, charge, segments, freed_bytes; /* see struct buffer_usage */
     uint64_t page_shares[2]; /* of the other tables, of TABLE_REVISIONS */
     /* Hints for the estimate of pages, set by the writer: */
-    bool dense;         /* it changes neighbouring keys, which share pages */
-    bool scattered;     /* it inserts changes between older ones */
-    size_t swept_bytes; /* about the size of the changes that it deletes */
+    bool writes_adjacent_keys; /* it changes neighbouring keys, which share pages */
+    bool inserts_old_changes;  /* it inserts changes between older ones */
+    size_t swept_bytes;        /* about the size of the changes that it deletes */
 };
 
 void buffer_clear(struct write_buffer *buffer); /* frees every node */

@@ -66,7 +66,7 @@ static void begin(struct program_run *run, uint64_t revision, const struct comma
     if (run->values.capacity > VALUES_KEPT_MAX)
         kv_page_clear(&run->values);
     run->revision = run->oldest = revision;
-    run->has_path = false;
+    run->has_run_guards = false;
     run->read_max = run->cost == EXPENSIVE_READS ? PROGRAM_READ_MAX : ordinary_read_max(command);
     run->read_left = run->read_max;
     run->ranges = run->values.size = run->n_hidden = run->changes = run->next = 0;
@@ -128,13 +128,14 @@ static enum err run_next(struct statemachine *sm, struct program_run *run,
     bool is_program = command->type == COMMAND_PROGRAM;
     const struct kv_op *op = is_program ? &command->ops[run->next] : &lease_keys;
     const struct step step = { sm, run, command, op, &run->outcome.results[run->next], work };
-    if (run->has_path && is_branch(step.result->type)) { /* the first pass ran or skipped it */
+    if (run->has_run_guards &&
+        is_branch(step.result->type)) { /* the first pass ran or skipped it */
         run->next++;
         return OK;
     }
     if (!run->in_range)
         *step.result = (struct kv_result){ .type = op->type };
-    enum err err = !run->has_path          ? operation_plan(&step)
+    enum err err = !run->has_run_guards    ? operation_plan(&step)
                    : !is_program           ? operation_end_lease(&step, command->lease.id)
                    : op->type == KV_REVERT ? operation_revert(&step)
                                            : operation_run(&step);
@@ -145,13 +146,13 @@ static enum err run_next(struct statemachine *sm, struct program_run *run,
 
 /* A linearizable read has to see this entry, and a million deletes take seconds.  If nothing can
  * fail any more, their effect is known in advance. */
-static void show_early(struct statemachine *sm, const struct program_run *run,
-                       const struct command *command)
+static void publish_delete_early(struct statemachine *sm, const struct program_run *run,
+                                 const struct command *command)
 {
     unsigned char buf[KEY_SIZE_MAX];
     struct slice lower, upper;
     if (command->type == COMMAND_END_LEASE && run->changes > 0)
-        mvcc_doom_lease(&sm->mvcc, command->lease.id);
+        mvcc_publish_lease_end(&sm->mvcc, command->lease.id);
     if (command->type != COMMAND_PROGRAM || !run->in_range || run->changes == 0 ||
         command->ops[run->next].type != KV_DELETE)
         return;
@@ -160,13 +161,13 @@ static void show_early(struct statemachine *sm, const struct program_run *run,
             return;
     const struct list_query query = list_query_of(&command->ops[run->next]);
     list_query_range(&query, buf, &lower, &upper);
-    mvcc_doom(&sm->mvcc, lower, upper);
+    mvcc_publish_range_delete(&sm->mvcc, lower, upper);
 }
 
 enum err program_roll_back(struct statemachine *sm, uint64_t *work)
 {
     enum err err = OK;
-    while (err == OK && sm->mvcc.sub > 0 && *work > 0)
+    while (err == OK && sm->mvcc.unfinished_changes > 0 && *work > 0)
         err = mvcc_undo(&sm->mvcc, leases_undo_move, sm, work);
     return err;
 }
@@ -216,12 +217,12 @@ enum err program_continue(struct statemachine *sm, struct program_run *run,
         return err;
     while (outcome->err == OK && run->next < outcome->n) {
         if (*work == 0) {
-            show_early(sm, run, command);
+            publish_delete_early(sm, run, command);
             return OK;
         }
         outcome->err = run_next(sm, run, command, work);
-        if (!run->has_path && run->next == outcome->n) {
-            run->has_path = true;
+        if (!run->has_run_guards && run->next == outcome->n) {
+            run->has_run_guards = true;
             run->next = 0;
         }
     }
@@ -230,7 +231,7 @@ enum err program_continue(struct statemachine *sm, struct program_run *run,
     if (outcome->err != OK || run->is_trial) {
         end_range(run);
         err = run->changes > 0 ? program_roll_back(sm, work) : OK;
-        run->changes = run->changes > 0 ? sm->mvcc.sub : 0;
+        run->changes = run->changes > 0 ? sm->mvcc.unfinished_changes : 0;
         if (err != OK || run->changes > 0)
             return err;
     }

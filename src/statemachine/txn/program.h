@@ -24,7 +24,7 @@ struct program_run {
     uint64_t oldest;      /* revision that it reads */
     uint32_t changes;     /* that it has made */
     struct growth growth; /* that the trial of a revert has counted */
-    bool has_path;        /* all guards have run, and the results show what is skipped */
+    bool has_run_guards;  /* all guards have run, and the results show what is skipped */
     bool is_trial;        /* see needs_trial */
     uint32_t next;        /* the current operation, */
     bool in_range;        /* which is part of the way through its keys: */

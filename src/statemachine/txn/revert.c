@@ -157,9 +157,9 @@ static enum err revert_range(const struct step *step)
     while (err == OK && *step->work > 0 && kv_page_next(&run->page.items, &run->page_at, &item)) {
         uint32_t changes = run->changes;
         err = revert_key(step, item.key);
-        open->dense = run->changes > changes && run->page.unchanged <= run->page.n;
+        open->writes_adjacent_keys = run->changes > changes && run->page.unchanged <= run->page.n;
     }
-    open->dense = false;
+    open->writes_adjacent_keys = false;
     run->in_range = run->page_at < run->page.items.size || !run->page.complete || run->page.more;
     return err;
 }

@@ -287,13 +287,13 @@ static enum err delete_page(const struct step *step, bool of_lease)
     struct kv_item item;
     struct version before;
     enum err err = OK;
-    mvcc->tables.open.dense = !of_lease;
+    mvcc->tables.open.writes_adjacent_keys = !of_lease;
     for (size_t at = 0; err == OK && kv_page_next(&step->run->page.items, &at, &item);) {
         err = mvcc_find(mvcc, mvcc_end(mvcc), item.key, &before, step->work);
         if (err == OK)
             delete_key(step, item.key, &before);
     }
-    mvcc->tables.open.dense = false;
+    mvcc->tables.open.writes_adjacent_keys = false;
     return err == ERR_KEY_NOT_FOUND ? ERR_CORRUPT : err;
 }
 
