@@ -1,14 +1,22 @@
-/* statemachine.h - the replicated state: keys and their history, leases, members, roles and tokens.
+/* statemachine.h - applies committed log entries to the replicated state, and flushes that state.
  *
- * Deterministic: the same entries in the same order give the same state and the same answers on
- * every node; no clock, no randomness.  Applied changes gather in the write buffer and reach the
- * state store later, in one transaction with the applied index (docs/internals/MVCC.md).
+ * The state consists of the keys with their history, and of the leases, members, roles and tokens.
+ * The headers statemachine_*.h have the functions that read these parts.  The rules below apply to
+ * those headers too.  docs/internals/MVCC.md explains the design.
  *
- * Work that grows with the data is done in slices.  Such a function takes a budget in *work, which
- * must not be 0, leaves the unused part there, and makes some progress however small the budget is.
- * No result depends on the budgets.  Between calls nothing refers to the store or the buffer.
+ * The state machine is deterministic.  It reads no clock and uses no randomness, so the same
+ * entries give the same state and the same results on every node.  Applied changes collect in
+ * memory, in the write buffer.  A flush later writes them to the state store (an LMDB file), in one
+ * transaction with the index of the last applied entry.
  *
- * ERR_CORRUPT and ERR_IO mean that the store has failed.  Loop thread only. */
+ * A function whose running time grows with the data takes a budget of processor time in `*work`,
+ * which must not be 0.  The function subtracts what it uses and returns when the budget is spent,
+ * so the caller continues it in a later iteration of the event loop.  Each call makes some
+ * progress, and no result depends on the size of the budgets.  Between calls, no pointer into the
+ * store or the write buffer is kept.
+ *
+ * ERR_CORRUPT and ERR_IO mean that the store has failed.  Call all functions on the event loop's
+ * thread only. */
 #ifndef HOLDFAST_STATEMACHINE_H
 #define HOLDFAST_STATEMACHINE_H
 
@@ -29,484 +37,701 @@
 
 struct statemachine;
 
-/* A unit of work takes about as long as to count one key, 50 ns.  Waits for the disk are charged as
- * they are measured. */
+/* Processor time is budgeted in units of work.  One unit is about 50 ns, the time to count one key.
+ * A measured wait for the disk costs WORK_PER_US units for each microsecond.  WORK_SLICE, about 1.6
+ * ms, is a typical budget for one call. */
 enum { WORK_SLICE = 32 * 1024, WORK_PER_US = 20 };
-/* A unit of applying or sweeping adds at most about this much to the write buffer. */
+/* One unit of work that is spent on applying entries, or on deleting compacted versions, adds at
+ * most about this many bytes to the write buffer. */
 enum { WORK_BUFFER_BYTES = 32 };
-enum { WORK_ROW_MIN = 8 }; /* to change one row */
+enum { WORK_ROW_MIN = 8 }; /* Changing one row of a table costs at least this many units of work. */
 
-/* The calls in between share one read of the store, which saves LMDB looking up each table again.
- * Batches may nest.  The store must not be drained during one. */
+/* All reads between these two calls share one read transaction of the state store, so LMDB need not
+ * look up its tables again for each read.  Such pairs of calls may nest.  Do not call the store's
+ * `drain` between them. */
 void statemachine_begin_batch(struct statemachine *sm);
 void statemachine_end_batch(struct statemachine *sm);
 
-/* Reads what is kept in memory: the counters, members, roles, tokens, leases and saved results. */
-MUST_CHECK enum err statemachine_new(struct state_store *store /* borrowed */,
-                                     struct statemachine **out);
-/* NULL is fine.  The store borrows a batch in flight: wait for its completion, or close the store
- * (which writes it), before calling this. */
+/* Creates a state machine on top of `store`, which must outlive it.  Loads the parts of the state
+ * that are kept in memory: counters, members, roles, tokens, leases, and the stored results of
+ * writes with an idempotency key.  Sets *out to NULL after an error. */
+MUST_CHECK enum err statemachine_new(struct state_store *store, struct statemachine **out);
+/* Frees the state machine, or does nothing if `sm` is NULL.  A flush that is in progress uses the
+ * state machine's memory.  So first wait for that flush to complete, or close the store, which
+ * completes it. */
 void statemachine_free(struct statemachine *sm);
 
-/* ---- applying */
+/* ---- applying log entries */
 
-/* Applies the entry after the last applied one (ASSERT), including RAFT_NOOP entries.  Call again
- * with the same entry until *done.  `result` and its data live until the next call.
+/* Applies as much of `entry` as the budget `*work` allows.  Call it again with the same entry until
+ * it sets *done.  `entry` must directly follow the last applied entry, so RAFT_NOOP entries must be
+ * applied too.  `result` and the data that it points to are valid until the next call.
  *
- * An announcement from a non-member has the result ERR_BAD_REQUEST, once a configuration is known.
- * An announcement beyond MEMBERS_MAX has the result ERR_TOO_LARGE.
+ * A COMMAND_ANNOUNCE gets the result ERR_BAD_REQUEST if a configuration is known and does not
+ * include the sender.  It gets ERR_TOO_LARGE if MEMBERS_MAX other members have announced
+ * themselves.
  *
- * An unfinished entry may be flushed, but reads do not see it.  If the state is loaded with such an
- * entry, the next call first rolls it back.
+ * The state may be flushed while an entry is partly applied, but reads do not see that part.  If a
+ * loaded state contains part of an entry, this function first rolls that part back.
  *
- * ERR_FOREIGN: this program does not know the entry (record_unknown_part), and has not applied it.
- * After that, ERR_CORRUPT or ERR_IO the node must stop, and no further batch is sealed. */
+ * Returns ERR_FOREIGN if this release does not know the entry's format (see record_unknown_part),
+ * and then has not applied the entry.  After ERR_FOREIGN, ERR_CORRUPT or ERR_IO the node must stop,
+ * and statemachine_seal returns no further batch. */
 MUST_CHECK enum err statemachine_apply_part(struct statemachine *sm, const struct record *entry,
                                             uint64_t *work, struct command_result *result,
                                             bool *done);
 
+/* These return the index and the term of the last entry that is completely applied. */
 raft_index statemachine_applied(const struct statemachine *sm);
 raft_term statemachine_applied_term(const struct statemachine *sm);
-bool statemachine_is_applying(const struct statemachine *sm); /* an entry is unfinished */
-/* The last entry that reads of keys show: normally the applied index.  If the next entry only has a
- * range or a lease's keys left to delete, reads skip those keys, and so show that entry too. */
+/* Returns true while the entry after statemachine_applied is partly applied. */
+bool statemachine_is_applying(const struct statemachine *sm);
+/* Returns the index of the last entry whose effect is visible to reads of keys.  This is normally
+ * the applied index.  It is one higher while the next entry has nothing left to do but delete a
+ * range of keys, or the keys of a lease: reads then leave out those keys, and need not wait. */
 raft_index statemachine_readable(const struct statemachine *sm);
-uint64_t statemachine_revision(const struct statemachine *sm); /* at that index; 1 when empty */
-/* The revision at the applied index: statemachine_changes reaches up to here. */
+/* Returns the latest revision that reads can see, which is the revision at the index
+ * statemachine_readable.  An empty store has revision 1. */
+uint64_t statemachine_revision(const struct statemachine *sm);
+/* Returns the revision at the applied index.  Watches (statemachine_changes) see changes up to this
+ * revision, which may be one less than statemachine_revision. */
 uint64_t statemachine_applied_revision(const struct statemachine *sm);
+/* Returns the number of keys that exist at the applied index. */
 uint64_t statemachine_keys(const struct statemachine *sm);
-uint64_t statemachine_idempotency_keys(const struct statemachine *sm); /* stored idempotency keys */
+/* Returns how many results are stored for retries of writes with an idempotency key. */
+uint64_t statemachine_idempotency_keys(const struct statemachine *sm);
 
-/* Equal on all nodes at the same applied index: a sum of the checksums of all replicated rows and
- * numbers (docs/internals/STORAGE.md, "The digest"). */
+/* Returns a checksum of the whole replicated state, which is equal on all nodes at the same applied
+ * index.  Nodes compare it to detect diverged data (docs/internals/STORAGE.md, "The digest"). */
 uint64_t statemachine_digest(const struct statemachine *sm);
-/* Reads the whole state, in one call.  ERR_CORRUPT unless the rows add up to the digest, each key
- * has its value, no change since the compaction is missing, and all links are right. */
+/* Reads the whole state in one call, and checks its consistency.  Returns ERR_CORRUPT if the rows
+ * do not add up to the digest, a key lacks its value, a change after the compaction revision is
+ * missing, or a change does not link to the previous change of its key. */
 MUST_CHECK enum err statemachine_verify(struct statemachine *sm);
-/* Whether a row of the keys or their history is well-formed; loading checks the other tables. */
+/* Returns false if a row of TABLE_KEYS, TABLE_DELETED or TABLE_REVISIONS is malformed.  Returns
+ * true for all other tables; statemachine_new checks the tables that it loads into memory. */
 bool statemachine_row_decodes(enum state_table table, struct slice key, struct slice row);
 
-/* How this state compares with the other nodes'.  Stored with the state, so copies include it. */
+/* The outcome of comparing this node's state digest (a checksum of its data) with those of the
+ * other nodes.  The outcome is stored in the state, so snapshots and backups include it. */
 enum state_divergence {
     DIVERGENCE_NONE,
-    DIVERGENCE_UNDECIDED, /* no digest has a majority */
-    DIVERGENCE_CONFIRMED, /* a majority agrees on a different digest */
+    DIVERGENCE_UNDECIDED, /* The digests differ, and no digest has a majority. */
+    /* A majority of the nodes agrees on a digest that differs from this node's. */
+    DIVERGENCE_CONFIRMED,
 };
 enum state_divergence statemachine_divergence(const struct statemachine *sm);
-/* The index at which the mismatch was found. */
+/* Returns the log index at which the nodes' digests were found to differ. */
 raft_index statemachine_divergence_index(const struct statemachine *sm);
-/* Durable with the next batch. */
+/* Records the outcome of comparing the digests at `index`.  The next flush makes it durable. */
 void statemachine_set_divergence(struct statemachine *sm, enum state_divergence divergence,
                                  raft_index index);
 
-/* ---- space (src/statemachine/charges.c).  A *charge* is the most that a change can add to the
- * state's file, in bytes.  A put that creates a key also pays for its delete. */
+/* ---- accounting for disk space (src/statemachine/charges.c)
+ *
+ * The *charge* of a change is the most that it can add to the state's file, in bytes.  The leader
+ * sets a limit on the total of all charges, so that no committed write can overfill a disk.  A put
+ * that creates a key is also charged for the key's later delete. */
 
-#define CHARGE_LIMIT_UNSET UINT64_MAX /* until the first COMMAND_LIMITS of a cluster */
+/* The limit on the bytes that writes may add to the state's file has this value until the cluster
+ * applies its first COMMAND_LIMITS. */
+#define CHARGE_LIMIT_UNSET UINT64_MAX
 
+/* Totals of charges, in bytes.  A charge is the most that a change can add to the state's file. */
 struct charges {
-    uint64_t charged; /* the total of all changes ever made */
-    uint64_t prepaid; /* for the deletes of all live keys */
-    /* For the stored results of deletes that have an idempotency key.  It is not part of `charged`:
-     * a member subtracts it from the charge limit that it reports. */
+    uint64_t charged; /* The sum of the charges of all changes that were ever made. */
+    /* The bytes that were charged in advance for deleting all keys that now exist. */
+    uint64_t prepaid;
+    /* The bytes to keep free so that deletes with an idempotency key can store their results even
+     * in a full store.  This is not part of `charged`.  Instead, each member subtracts it from the
+     * charge limit that it reports to the leader. */
     uint64_t result_reserve;
 };
+/* How much space the writes have used, and the limits at which further writes are refused. */
 struct state_account {
     uint64_t charged;
-    uint64_t charge_limit;      /* a write that would take `charged` beyond it is refused, */
-    uint64_t data_bytes, quota; /* and so is one that takes the live data beyond a quota above 0 */
-    struct charges durable;     /* as of the last flush */
+    /* A write is refused if it would raise `charged`, the bytes accounted to all writes so far,
+     * above this limit. */
+    uint64_t charge_limit;
+    /* A write is refused if it would raise `data_bytes`, the size of the current keys and values,
+     * above `quota`.  A quota of 0 means no limit. */
+    uint64_t data_bytes, quota;
+    struct charges durable; /* The totals as they were at the last completed flush. */
 };
 struct state_account statemachine_account(const struct statemachine *sm);
-/* The charge for the data in the command; 0 if it may turn out to be a delete, and for a retry
- * whose result is stored.  The actual charge may be lower, or higher, as for a revert. */
+/* Estimates how many bytes the data in `command` can add to the state's file.  Returns 0 if some
+ * branch of the command only deletes, or if the command is a retry whose result is stored.  The
+ * actual amount may be lower.  It may also be higher, as for a revert, whose data is not in the
+ * command. */
 uint64_t statemachine_expected_charge(const struct statemachine *sm, const struct command *command);
 
-/* ---- the write buffer: an open part, and a sealed one while a batch is in flight */
+/* ---- flushing the write buffer
+ *
+ * New changes go to the *open* write buffer.  A flush *seals* that buffer, which makes it
+ * read-only, and starts an empty open one.  The sealed buffer is freed when the store has written
+ * its rows. */
 
+/* The size of one write buffer, and estimates of what it costs to flush that buffer to LMDB. */
 struct buffer_usage {
-    uint64_t bytes;          /* of memory */
-    uint64_t appended_bytes; /* of those: new rows of TABLE_REVISIONS */
-    uint64_t charge;         /* state_row_charge of its rows */
-    uint64_t segments;       /* of the keys of the rows that are not appended */
-    uint64_t index_pages;    /* pages that a flush probably rewrites in the other tables */
-    uint64_t swept_pages;    /* the same in TABLE_REVISIONS, for rows that are deleted */
-    uint64_t freed_bytes;    /* about the size of the rows that the sweep has deleted */
+    uint64_t bytes;          /* The memory that the buffer uses. */
+    uint64_t appended_bytes; /* The part of `bytes` that holds new rows of TABLE_REVISIONS. */
+    /* The most that the buffer's rows can add to the state's file, in bytes (state_row_charge). */
+    uint64_t charge;
+    /* LMDB stores a long key in segments of KEY_SEGMENT_SIZE bytes.  This counts the segments of
+     * all buffered keys, except those that are appended to the end of TABLE_REVISIONS. */
+    uint64_t segments;
+    /* How many pages a flush probably rewrites in all tables other than TABLE_REVISIONS. */
+    uint64_t index_pages;
+    /* How many pages of TABLE_REVISIONS a flush probably rewrites, mostly to delete compacted
+     * versions. */
+    uint64_t swept_pages;
+    /* The approximate size of the compacted versions that a flush of this buffer deletes. */
+    uint64_t freed_bytes;
 };
-/* The size of those pages, in a store that may have fewer. */
+/* Estimates the bytes of the existing pages that a flush of `buffer` rewrites.  The estimate is
+ * capped at the size that the tables have in `store`. */
 uint64_t buffer_rewritten_bytes(const struct buffer_usage *buffer, const struct state_stats *store);
 void statemachine_buffer_usage(const struct statemachine *sm, struct buffer_usage *open,
                                struct buffer_usage *sealed);
-size_t statemachine_unsaved_bytes(const struct statemachine *sm); /* `bytes` of both */
-/* The applied index that is durable in the store. */
+/* Returns the memory that all changes use which are not yet flushed to the state store. */
+size_t statemachine_unsaved_bytes(const struct statemachine *sm);
+/* Returns the index of the last applied entry whose changes are durable in the state store. */
 raft_index statemachine_durable(const struct statemachine *sm);
-bool statemachine_sealed(const struct statemachine *sm); /* a batch is in flight */
-/* Whether something other than applied entries needs an immediate flush. */
+/* Returns true while a flush is in progress, from statemachine_seal until statemachine_flushed. */
+bool statemachine_sealed(const struct statemachine *sm);
+/* Returns true if the node should flush now, however small the write buffer is.  The reason is a
+ * change that must soon be durable, such as enabling authentication, or that reads waste much time
+ * on skipping buffered deletes. */
 bool statemachine_urgent(const struct statemachine *sm);
 
-/* Seals the open part and returns it as a batch for the state store, or NULL if nothing has
- * changed since the last.  At most one batch is in flight at a time (ASSERT).
- * The batch belongs to the state machine; *applied is the index it carries. */
+/* Begins a flush.  Makes the open write buffer read-only, and returns its rows as a job for the
+ * state store.  Returns NULL if nothing has changed since the previous flush.  The state machine
+ * owns the job.  Sets *applied to the applied index that the job makes durable.  The previous flush
+ * must have completed. */
 struct state_job *statemachine_seal(struct statemachine *sm, raft_index *applied);
-/* The batch is durable: the sealed part is dropped. */
+/* Completes a flush after the store has made `job` durable, and frees the flushed rows. */
 void statemachine_flushed(struct statemachine *sm, struct state_job *job);
 
-/* ---- reading
+/* ---- reads keys, ranges, changes and histories from the state machine.
  *
- * A view (kv.h) must not be beyond kv_view_at(statemachine_revision) (ASSERT).  These functions
- * return ERR_COMPACTED for a view before kv_view_at(statemachine_horizon).  It is up to the caller
- * to refuse a *new* read before statemachine_compacted, so that no answer depends on the sweep.
- * Inside the revision of an unfinished entry, only the views of its deferred reads are valid. */
+ * Each read names a *view* (kv.h): a position in the history, which sees all changes before it.
+ * kv_view_at(R) is the state at revision R.  The data in a view never changes, so a long read can
+ * pause and continue while later entries are applied.
+ *
+ * A view must not be later than kv_view_at(statemachine_revision).  A view in the middle of a
+ * partly applied revision is valid only if an operation of that revision has returned it
+ * (kv_result.view).
+ *
+ * These functions return ERR_COMPACTED only once this node has begun to delete the versions that
+ * the view needs (statemachine_horizon).  That moment differs between nodes.  So the caller must
+ * itself refuse a new read of a revision before statemachine_compacted, which is equal on all
+ * nodes. */
 
-/* Requests the pages for the keys of a future entry, as far as `work` lasts. */
+/* Asks the store to load, in the background, the pages with the keys that `entry` names.  Applying
+ * the entry later then need not wait for the disk.  Stops when the budget `*work` is spent. */
 void statemachine_prefetch(struct statemachine *sm, const struct record *entry, uint64_t *work);
 
-/* OK or ERR_KEY_NOT_FOUND.  The item borrows `key`.  Its value is in *buffer, which the caller
- * owns, unless it is larger than `value_max`: then it is left out, and *buffer is NULL. */
+/* Looks up `key` as of `view`, a position in the history.  Returns ERR_KEY_NOT_FOUND if the key
+ * does not exist there.  out->key points to the caller's `key`.  out->value points into *buffer,
+ * which the caller must release.  A value larger than `value_max` is left out, and *buffer is then
+ * NULL. */
 MUST_CHECK enum err statemachine_get(struct statemachine *sm, struct kv_position view,
                                      struct slice key, size_t value_max, struct kv_item *out,
                                      struct blob **buffer);
-/* The units that reads of rows have cost so far.  statemachine_get and statemachine_resolve cannot
- * pause, and so take no budget; their cost is the growth of this number. */
+/* Returns the total processor time that reading rows has cost so far, in units of work (about 50 ns
+ * each).  statemachine_get and statemachine_resolve cannot pause, and so take no budget.  To learn
+ * the cost of such a call, compare this total before and after it. */
 uint64_t statemachine_rows_work(const struct statemachine *sm);
 
-/* What a list's `filter` decides for one key. */
+/* What the `filter` callback of a list_query decides for one key. */
 enum list_choice {
     LIST_ADD,
     LIST_SKIP,
-    LIST_STOP, /* skips the key, and completes the list without looking at another */
+    LIST_STOP, /* Leave out this key and end the list, without looking at any further key. */
 };
 struct version;
-/* Sees each key before its value is read.  *choice is LIST_ADD at first.  An error ends the list.
- */
+/* A list calls this filter for each key, before it reads the key's value.  *choice is LIST_ADD when
+ * the filter is called.  If the filter returns an error, the list ends with that error. */
 typedef enum err list_filter_fn(const void *arg, struct slice key, struct version *version,
                                 enum list_choice *choice);
 
+/* Selects the keys for statemachine_list.  No slice may be longer than KEY_SIZE_MAX bytes, except
+ * that `end` may have one byte more. */
 struct list_query {
-    struct slice start;  /* first key, included; size 0: from the beginning */
-    struct slice end;    /* end, excluded; size 0: no bound */
-    struct slice prefix; /* only keys with this prefix; size 0: all */
-    struct slice after;  /* a cursor: continue after this key (before it, descending) */
-    struct slice match;  /* only keys that match this valid pattern (pattern.h); size 0: all */
-    /* Size 0: none.  A key that has it after the prefix is in a *folder*: the key up to and
-     * including the first such delimiter.  One item with revision 0 stands for all keys of a
-     * folder, and a cursor in a folder continues beyond it. */
+    struct slice start; /* The range begins with this key.  If empty, it has no lower bound. */
+    struct slice end;   /* The range ends just before this key.  If empty, it has no upper bound. */
+    struct slice prefix; /* If not empty, only keys with this prefix are listed. */
+    /* If not empty, the list continues after this key, which is the last one of the previous page.
+     * A descending list continues with the keys below it. */
+    struct slice after;
+    /* If not empty, only keys that match this pattern are listed.  It must be valid (pattern.h). */
+    struct slice match;
+    /* If not empty, groups keys into folders, as in a directory listing.  With the prefix "a/" and
+     * the delimiter "/", the keys "a/b/1" and "a/b/2" yield the single item "a/b/", whose revision
+     * is 0.  If `after` lies in a folder, the list continues behind that whole folder. */
     struct slice delimiter;
-    const struct auth_rights *reader; /* only keys that it may read are visited; NULL: all */
+    /* If not NULL, the list visits only the keys that these permissions allow to be read. */
+    const struct auth_rights *reader;
     bool descending;
-    bool keys_only;    /* items come without value; reads only the index */
-    bool count_only;   /* no items, just the count of all; the limits below do not apply */
-    bool changed_only; /* with `keys_only`: instead of the view's keys, those that have been
-                        * put or deleted after it.  Only `key` is set in the items */
-    bool locks_only;   /* only keys NAME/LEASE whose lease exists (lock_key.h); replaces `filter` */
-    uint32_t limit;    /* of items; 0: none */
-    uint32_t bytes_max;     /* of the encoded items, but there is at least one; 0: PAGE_BYTES_MAX */
-    uint64_t value_max;     /* ERR_TOO_LARGE instead of reading a larger value; 0: no limit */
-    list_filter_fn *filter; /* or NULL */
+    bool keys_only; /* Return the items without their values, which then need not be read. */
+    /* Only count the matching keys, and return no items.  `limit` and `bytes_max` do not apply. */
+    bool count_only;
+    /* List the keys that were put or deleted after the revision being read, instead of the keys
+     * that existed at that revision.  This requires `keys_only`, and each item has only its `key`
+     * set. */
+    bool changed_only;
+    /* List only the keys that hold or wait for a lock: those named NAME/LEASE whose lease still
+     * exists (lock_key.h).  If this is set, `filter` is ignored. */
+    bool locks_only;
+    uint32_t limit; /* The most items to return, or 0 for no limit. */
+    /* The most bytes of encoded items to return, or 0 for PAGE_BYTES_MAX.  The first item is
+     * returned even if it is larger. */
+    uint32_t bytes_max;
+    /* If not 0, the list fails with ERR_TOO_LARGE instead of reading a value above this size. */
+    uint64_t value_max;
+    /* If not NULL, this function is called with `arg` for each key, and may skip the key. */
+    list_filter_fn *filter;
     const void *arg;
-}; /* slices have at most KEY_SIZE_MAX bytes, `end` one more (ASSERT) */
+};
 
-/* The query's key range, ignoring its cursor: from `lower` to `upper`, excluded; size 0: no bound.
- * `buf` (KEY_SIZE_MAX bytes) is borrowed like the query. */
+/* Computes the range of keys that the query's `start`, `end` and `prefix` allow together.  *lower
+ * is included and *upper is excluded, and an empty slice means no bound.  The bounds point into the
+ * query's keys or into `buf`, which must have KEY_SIZE_MAX bytes. */
 void list_query_range(const struct list_query *query, unsigned char *buf, struct slice *lower,
                       struct slice *upper);
-/* The query for the keys in the scope of an operation that has SCOPE_PREFIX or SCOPE_RANGE. */
+/* Returns a query for the keys that `op` covers.  Its scope must be SCOPE_PREFIX or SCOPE_RANGE. */
 struct list_query list_query_of(const struct kv_op *op);
 
-struct list_result { /* zeros: not begun */
+/* One page of a list, and the progress of the calls that fill it.  Zero it before the first
+ * call. */
+struct list_result {
     struct kv_page items;
-    uint64_t n;         /* of items; with count_only the number of keys */
-    uint64_t unchanged; /* keys that `changed_only` has left out; depends on the sweep */
-    bool complete;      /* else the work ran out: call again with the same view and query */
-    bool more;          /* if complete: the range has another key, */
-    struct blob *last;  /* after this one */
-    struct blob *bound; /* private: where the rest of the range begins, after a leap */
+    uint64_t n; /* The number of items, or for a `count_only` query the number of keys. */
+    /* How many keys a `changed_only` query has passed over because they did not change.  This
+     * number differs between nodes, because they remove compacted deletes at different times. */
+    uint64_t unchanged;
+    /* True if the page is finished.  False if the work budget ran out first: then call
+     * statemachine_list again with the same arguments. */
+    bool complete;
+    bool more; /* True if the page is complete and the range has further keys. */
+    /* The key after which the list continues.  If `more` is set, this is the page's last key. */
+    struct blob *last;
+    /* Used only by statemachine_list.  After the list has skipped a folder or a range that the
+     * client may not read, this is the key where the remaining range begins. */
+    struct blob *bound;
 };
-void list_result_clear(struct list_result *result); /* frees what it holds, and zeroes it */
+/* Frees the memory that `result` holds, and zeroes it for reuse. */
+void list_result_clear(struct list_result *result);
 
-/* The range engine: every list, count, comparison and delete of more than one key reads here. */
+/* Lists or counts the keys that `query` selects, as of `view`, a position in the history.  Stops
+ * when the time budget `*work` is spent, so call it again until result->complete is set. */
 MUST_CHECK enum err statemachine_list(struct statemachine *sm, struct kv_position view,
                                       const struct list_query *query, struct list_result *result,
                                       uint64_t *work);
 
+/* Selects the changes that statemachine_changes returns, which are the events of a watch. */
 struct changes_query {
-    struct slice lower, upper; /* see kv_range_contains */
-    uint64_t previous_from;    /* changes of this revision and later ones come with the version that
-                                * they replaced, if they are above the horizon; 0: none do */
+    /* Only changes of keys from `lower` up to, but not including, `upper` are returned.  An empty
+     * slice means no bound. */
+    struct slice lower, upper;
+    /* Changes in this revision and later ones also carry the version that they replaced, unless
+     * this node may already have deleted that version after a compaction.  If 0, no change carries
+     * it. */
+    uint64_t previous_from;
     bool keys_only;
-    size_t bytes_max;          /* stops between two revisions once `out` has this size, */
-    size_t revision_bytes_max; /* and inside one after examining this much of it */
-    struct slice match;        /* as in list_query */
-    /* Also stops between two revisions once it has spent this much; 0: no limit.  A smaller budget
-     * would do the same, but would not show by how much the last revision has exceeded it. */
+    /* Once the output has this many bytes, the call stops at the end of the current revision. */
+    size_t bytes_max;
+    /* The call stops in the middle of a revision once it has examined this many bytes of it. */
+    size_t revision_bytes_max;
+    struct slice match; /* If not empty, only keys that match this pattern (pattern.h) count. */
+    /* If not 0, the call stops at the end of a revision once it has spent this many units of its
+     * time budget `*work`.  Passing a smaller `*work` would stop it too.  But `*work` cannot drop
+     * below 0, so the caller would not learn how much the last revision really cost. */
     uint64_t work_max;
 };
-/* Appends the changes in the range from *at on, and advances *at, at most to
- * kv_view_at(statemachine_applied_revision).  The budget is checked only between revisions.
- * ERR_COMPACTED: *at is in a revision before the horizon, or in one that an import has loaded. */
+/* Appends to `out` the changes that `query` selects, oldest first, starting at the position *at.
+ * Advances *at past all changes that it has examined, at most to the end of
+ * statemachine_applied_revision.  The time budget `*work` is checked only between revisions.
+ *
+ * Returns ERR_COMPACTED if this node may have deleted the changes at *at, or if *at lies in a
+ * revision that an import from etcd has copied without its history. */
 MUST_CHECK enum err statemachine_changes(struct statemachine *sm, const struct changes_query *query,
                                          struct kv_position *at, struct kv_page *out,
                                          uint64_t *work);
 
-/* The history is what reads can still see: the changes after the compaction revision, and the
- * versions that were current at it. */
+/* Selects the changes that statemachine_history returns.  The history consists of the changes after
+ * the compaction revision, and of the versions that were current at that revision. */
 struct history_query {
-    struct slice key;          /* of this key; or with size 0, */
-    struct slice prefix;       /* of all keys with this prefix */
-    struct kv_position before; /* a cursor: only earlier changes; revision 0: all */
+    struct slice key;    /* The key whose history is wanted.  If it is empty, `prefix` applies. */
+    struct slice prefix; /* If `key` is empty, the history covers all keys with this prefix. */
+    /* Only changes before this position are returned, which lets a client ask for the next page.
+     * If its revision is 0, the page begins with the newest change. */
+    struct kv_position before;
     bool keys_only;
-    uint32_t limit;        /* of changes, at least 1; PAGE_BYTES_MAX applies as in a list */
-    uint64_t examined_max; /* a prefix: the page ends after this many bytes of any keys' changes */
+    /* The most changes to return, at least 1.  A page also ends at PAGE_BYTES_MAX bytes. */
+    uint32_t limit;
+    /* The history of a prefix has to scan the changes of all keys.  Its page ends after scanning
+     * this many bytes, however few changes have matched. */
+    uint64_t examined_max;
 };
 
-struct history_result {     /* zeros: not begun */
-    struct kv_page changes; /* newest first: kv_page_next_change */
-    uint64_t *times_ms;     /* of each; 0: unknown */
+/* One page of a history, and the progress of the calls that fill it.  Zero it before the first
+ * call. */
+struct history_result {
+    struct kv_page changes; /* The changes, newest first.  Read them with kv_page_next_change. */
+    /* The wall-clock time of each of the `n` changes, or 0 where it is unknown. */
+    uint64_t *times_ms;
     uint32_t n;
-    bool complete;             /* else the work ran out: call again with the same query */
-    bool more;                 /* if complete: there may be other changes, */
-    struct kv_position before; /* before this */
-    struct moment oldest;      /* no change after this is missing */
+    /* True if the page is finished.  False if the work budget ran out first: then call
+     * statemachine_history again with the same arguments. */
+    bool complete;
+    bool more; /* True if the page is complete and older changes may exist. */
+    /* If `more` is set, pass this position as history_query.before to get the next page. */
+    struct kv_position before;
+    /* The history is complete from this revision on.  Older changes are lost to compaction. */
+    struct moment oldest;
     uint64_t examined_bytes;
 };
-void history_result_clear(struct history_result *result); /* frees what it holds, and zeroes it */
+/* Frees the memory that `result` holds, and zeroes it for reuse. */
+void history_result_clear(struct history_result *result);
 
-/* Begins at statemachine_applied_revision at the latest.  A compaction meanwhile is no error. */
+/* Reads one page of the history of a key or a prefix, from statemachine_applied_revision or
+ * query->before backward.  Call it again until result->complete is set.  A compaction between two
+ * calls is not an error; it only shortens the history. */
 MUST_CHECK enum err statemachine_history(struct statemachine *sm, const struct history_query *query,
                                          struct history_result *result, uint64_t *work);
 
-/* A read-only program (command_is_readonly) runs outside the log, at the revision that was the
- * latest when it began.  It may continue on the state machine that has replaced this one. */
+/* The progress and the results of a transaction that only reads (command_is_readonly).  Such a
+ * transaction does not go through the log.  It reads the revision that was the latest when it
+ * began, and may even continue on a new state machine after a snapshot was installed. */
 struct program_run;
 struct program_run *program_run_new(void);
-void program_run_free(struct program_run *run); /* NULL is fine */
-/* Call again with the same command until *done.  The result is that of applying the command, and
- * lives as long as `run`.  Returns ERR_COMPACTED if the horizon has passed program_run_oldest. */
+void program_run_free(struct program_run *run); /* Does nothing if `run` is NULL. */
+/* Runs the read-only transaction `command` until the time budget `*work` is spent.  Call it again
+ * with the same arguments until it sets *done.  `result` is what applying the command from the log
+ * would give, and points into `run`.  Returns ERR_COMPACTED if this node has meanwhile begun to
+ * delete versions that the transaction needs (see program_run_oldest). */
 MUST_CHECK enum err statemachine_query(struct statemachine *sm, struct program_run *run,
                                        struct slice command, uint64_t *work,
                                        struct command_result *result, bool *done);
-uint64_t program_run_revision(const struct program_run *run); /* 0: not under way */
-uint64_t program_run_oldest(const struct program_run *run);   /* revision that it reads */
-size_t program_run_bytes(const struct program_run *run);      /* of its results so far */
+/* Returns the revision at which the transaction began, or 0 if it is not in progress. */
+uint64_t program_run_revision(const struct program_run *run);
+/* Returns the oldest revision that the transaction reads. */
+uint64_t program_run_oldest(const struct program_run *run);
+/* Returns the size of the results that the transaction has collected so far. */
+size_t program_run_bytes(const struct program_run *run);
 
-/* ---- times (src/statemachine/mvcc/times.c)
+/* ---- the times of revisions (src/statemachine/mvcc/times.c)
  *
- * A revision has the time stamp of its entry, or that of the revision before it if that is later
- * and not compacted.  These functions cover statemachine_oldest to statemachine_revision. */
+ * A revision has the time stamp of its log entry.  If the previous revision has a later time and is
+ * not compacted, the revision gets that time instead, so times do not go backward. */
 
-struct moment statemachine_oldest(const struct statemachine *sm); /* that a new read can see */
-/* The revision that `when` means: for a time the last one at or before it.  An age counts back from
- * `now_ms`.  ERR_COMPACTED: *out is the oldest instead.  ERR_OUT_OF_RANGE: `when` is a future
- * revision, and *out is the latest. */
+/* Returns the oldest revision that a new read can see, with its time. */
+struct moment statemachine_oldest(const struct statemachine *sm);
+/* Finds the revision that `when` refers to, and its time.  For a time, this is the last revision at
+ * or before that time.  An age, such as 15m, counts back from `now_ms`.
+ *
+ * Returns ERR_COMPACTED, with the oldest readable revision in *out, if `when` is older than that
+ * revision.  Returns ERR_OUT_OF_RANGE, with the latest revision in *out, for a future revision. */
 MUST_CHECK enum err statemachine_resolve(struct statemachine *sm, struct when when, uint64_t now_ms,
                                          struct moment *out);
 
-/* ---- compaction (src/statemachine/mvcc/compaction.c)
+/* ---- drops the old history of the keys.
  *
- * COMMAND_COMPACT moves the compaction revision on all nodes.  Each node later *sweeps* the
- * versions that were replaced up to then:
+ * This takes two steps.  First, a COMMAND_COMPACT in the log moves the *compaction revision* on all
+ * nodes, after which no new read may ask for an earlier revision.  Later, each node at its own pace
+ * deletes the versions that were replaced up to that revision.  This deletion is the *sweep*, and
+ * the revision up to which it deletes is the *horizon*.  At all times
  *
- *     horizon <= compacted <= revision */
+ *     swept <= horizon <= compacted <= revision
+ *
+ * A read that began before a compaction can continue until the horizon passes its revision. */
 
-/* New reads and watches may begin at this revision or later; 0: nothing is compacted. */
+/* Returns the compaction revision, which is the oldest revision that a new read or watch may ask
+ * for.  Returns 0 if nothing has been compacted. */
 uint64_t statemachine_compacted(const struct statemachine *sm);
-/* The same for reads in progress: the revision of this node's latest sweep. */
+/* Returns the oldest revision that a read already in progress can still use.  This node has
+ * deleted, or is deleting, the versions that only older revisions need. */
 uint64_t statemachine_horizon(const struct statemachine *sm);
-/* Bytes of the changes after the compaction revision, and of those compacted since the latest sweep
- * began. */
+/* Returns the approximate size of all changes after the compaction revision. */
 uint64_t statemachine_history_bytes(const struct statemachine *sm);
+/* Returns the approximate size of the changes that were compacted since this node last began to
+ * delete compacted versions (statemachine_begin_sweep). */
 uint64_t statemachine_unswept_bytes(const struct statemachine *sm);
-/* The later of two revisions to compact at: the latest that keeps `bytes` of changes, and the last
- * before `time_ms`.  At least statemachine_compacted. */
+/* Finds the latest revision at which a compaction would either keep at least `bytes` of changes, or
+ * drop only revisions from before `time_ms`.  A `time_ms` of 0 disables the second rule.  Sets
+ * *revision to statemachine_compacted if no later revision qualifies. */
 MUST_CHECK enum err statemachine_find_compaction(struct statemachine *sm, uint64_t bytes,
                                                  uint64_t time_ms, uint64_t *revision);
-/* Moves the horizon, at most to the compaction revision.  No sweep may be under way (ASSERT). */
+/* Begins a sweep, which deletes the versions that no read of `revision` or later needs.  `revision`
+ * is capped at the compaction revision.  The previous sweep must have finished. */
 void statemachine_begin_sweep(struct statemachine *sm, uint64_t revision);
-bool statemachine_is_sweeping(const struct statemachine *sm); /* also after a restart */
+/* Returns true if a sweep (the deletion of compacted versions) has begun and not finished.  This
+ * includes a sweep that a restart has interrupted. */
+bool statemachine_is_sweeping(const struct statemachine *sm);
+/* Continues to delete compacted versions, until none is left or the time budget `*work` is
+ * spent. */
 MUST_CHECK enum err statemachine_sweep(struct statemachine *sm, uint64_t *work);
-/* The revision of the last sweep that has finished, and of the last one that is in the store. */
+/* Returns the revision up to which the compacted versions are completely deleted.  The deletes may
+ * still be in the write buffer. */
 uint64_t statemachine_swept(const struct statemachine *sm);
+/* Like statemachine_swept, but counts only deletes that were flushed to the state store. */
 uint64_t statemachine_durable_swept(const struct statemachine *sm);
 
-/* The time stamp of the last COMMAND_BACKUP_VERIFIED; 0: there was none. */
+/* Returns the time at which a client last reported a verified backup, or 0 if none ever did. */
 uint64_t statemachine_last_backup_ms(const struct statemachine *sm);
 
-/* The cluster version as of the applied index.  It decides how the next entry is applied. */
+/* Returns the cluster version at the applied index.  This version selects the rules by which the
+ * next entry is applied, so that different releases get the same result. */
 uint16_t statemachine_version(const struct statemachine *sm);
 
-/* Names the sequence of revisions that began with an empty store: a cluster that is rebuilt issues
- * the same revisions again, on another timeline.  0 until the first entry is applied. */
+/* Returns the timeline, a number that identifies this cluster's sequence of revisions.  A cluster
+ * that is rebuilt from an empty store issues the same revision numbers again, but has another
+ * timeline, so clients can detect the rebuild.  Returns 0 until the first entry is applied. */
 uint64_t statemachine_timeline(const struct statemachine *sm);
 
-/* ---- a new cluster from an old state (src/statemachine/revision_jump.c)
+/* ---- starts a new cluster from an old state, for `holdfast restore` and `holdfast recover`.
  *
- * Its revision jumps above all that the old cluster can have issued, and is compacted there. */
+ * Clients may still hold revisions that the old cluster issued after the state was saved.  So the
+ * new cluster's revision *jumps* above any revision that the old cluster can have reached, and all
+ * history before the jump is compacted.  src/statemachine/revision_jump.c explains how the target
+ * is chosen. */
 
+/* The facts from which a restored or recovered cluster computes its new, much higher revision. */
 struct jump {
-    struct moment latest; /* of the old state */
+    struct moment latest; /* The last revision of the old state, with its time. */
     uint64_t now_ms;
-    uint64_t min_revision; /* from the operator; 0: none */
-};
-enum jump_fault { JUMP_SAFE, JUMP_CLOCK_BEHIND, JUMP_TOO_HIGH };
-/* The revision to jump to.  After a fault, the result does not depend on the clock. */
-uint64_t jump_target(const struct jump *jump, enum jump_fault *fault);
-
-/* Offline, for a restore: takes back all revisions after `revision`, and makes the next entry
- * jump.  Call again, after a flush if need be, until *done.  ERR_OUT_OF_RANGE: it is not there. */
-struct restore_point {
-    uint64_t revision;
-    struct moment latest; /* of the state, before the first call */
+    /* The operator's --min-revision, below which the new revision must not lie; or 0. */
     uint64_t min_revision;
 };
+enum jump_fault { JUMP_SAFE, JUMP_CLOCK_BEHIND, JUMP_TOO_HIGH };
+/* Returns the revision at which a restored or recovered cluster continues.  The revision is
+ * normally derived from jump->now_ms.  If that time is implausible, *fault says why, and the result
+ * is a fixed distance above the old revision instead. */
+uint64_t jump_target(const struct jump *jump, enum jump_fault *fault);
+
+/* The revision to which statemachine_restore rolls the state back, and the facts from which the
+ * restored cluster later computes its new, higher revision. */
+struct restore_point {
+    uint64_t revision;
+    struct moment latest; /* The state's last revision and its time, from before any rollback. */
+    uint64_t min_revision;
+};
+/* Prepares a restored state while no node runs on it.  Rolls back all revisions after
+ * point->revision, and marks the state so that the next applied entry raises the revision
+ * (jump_target).  Call it again until it sets *done; the state may be flushed between calls.
+ * Returns ERR_OUT_OF_RANGE if point->revision is compacted or does not exist yet. */
 MUST_CHECK enum err statemachine_restore(struct statemachine *sm, const struct restore_point *point,
                                          uint64_t *work, bool *done);
-/* The state was restored and has applied no entry since, so clients must not see it. */
+/* Returns true if the state was restored and has applied no entry since.  Its revision has then not
+ * been raised above those of the old cluster, so clients must not see the state yet. */
 bool statemachine_awaits_jump(const struct statemachine *sm);
 
-/* What the node that last flushed this state required of its clients and peers, as bits.  It is not
- * replicated and not part of the digest, but backups have it (src/server/protections.c). */
+/* Bits for the security settings of the node that last flushed this state.  Backups include them,
+ * so that a restored node can notice if it is started with weaker settings
+ * (src/server/protections.c). They are not replicated, and not part of the digest. */
 enum recorded_protection { PROTECTED_BY_AUTH = 1, PROTECTED_BY_PEER_TLS = 2 };
 uint64_t statemachine_protections(const struct statemachine *sm);
-/* The next batch stores the value, but the change alone does not cause a batch. */
+/* Sets the bits of enum recorded_protection.  The next flush stores them, but this call alone does
+ * not make a flush necessary. */
 void statemachine_set_protections(struct statemachine *sm, uint64_t protections);
 
-/* ---- imports (src/statemachine/import_steps.c) */
+/* ---- what a node must know about an import from etcd (`holdfast etcd-import`).
+ *
+ * The import itself arrives as log entries, which src/statemachine/import_steps.c applies. */
 
-/* Until it is finished, clients must not see keys or leases, and no lease may expire. */
+/* Returns true while an import from etcd is in progress.  Until it finishes, clients must not see
+ * keys or leases, and no lease may expire. */
 bool statemachine_is_importing(const struct statemachine *sm);
-/* The oldest revision at which a new watch may begin.  That is the compaction revision, unless an
- * import has loaded it: then its deletes are not known. */
+/* Returns the oldest revision at which a new watch may begin.  This is normally the compaction
+ * revision.  If an import from etcd has copied that revision, its deletes are unknown, so the
+ * result is the next revision. */
 uint64_t statemachine_oldest_changes(const struct statemachine *sm);
 
-/* ---- roles and tokens (src/statemachine/auth/auth_store.c)
+/* ---- looks up roles and tokens in the replicated state, and checks permissions.
  *
- * Tokens expire by the state's clock: the latest time stamp of all entries since the first role or
- * token was made.  So every node authorizes an entry in the same way, whatever its own clock
- * says. */
+ * A token is an identity with a list of roles.  A user of etcd's API is stored as a token too.
+ *
+ * Tokens expire by the *state's clock*, which is the latest time stamp of all entries applied since
+ * the first role or token was created.  So every node authorizes an entry in the same way, whatever
+ * its own clock says.  src/statemachine/auth/auth_store.c has the implementation. */
 
-/* 0: not started yet. */
+/* Returns the replicated time by which tokens expire, in milliseconds since 1970.  Returns 0 if no
+ * role or token was ever created. */
 uint64_t statemachine_clock(const struct statemachine *sm);
-/* When the next token expires by that clock; 0: none will. */
+/* Returns the time at which the next token expires, or 0 if no token will expire. */
 uint64_t statemachine_next_expiry(const struct statemachine *sm);
 
-/* Changes whenever permissions change, by a command or a token's expiry.  Local to this node. */
+/* Returns a counter that changes whenever a role or token changes or a token expires, so that
+ * callers know when to check permissions again.  Its value differs between nodes. */
 uint64_t statemachine_auth_version(const struct statemachine *sm);
 
-/* The identity and rights of a CREDENTIAL_TOKEN or CREDENTIAL_CERTIFICATE.  False: the token is
- * unknown or expired, or the secret is wrong.  Borrowed until the next apply. */
+/* An authenticated client's token, and the combined permissions of that token's roles. */
 struct auth_identity {
     const struct auth_token *token;
     struct auth_rights rights;
 };
+/* Authenticates a CREDENTIAL_TOKEN or CREDENTIAL_CERTIFICATE.  Returns false if the token is
+ * unknown or expired, or if the secret is wrong.  *out is valid until the next entry is applied. */
 bool statemachine_identify(const struct statemachine *sm, const struct credential *credential,
                            struct auth_identity *out);
-/* Valid until the next entry is applied; NULL: there is no such token. */
+/* Returns the token with this id, or NULL.  The pointer is valid until the next entry is
+ * applied. */
 const struct auth_token *statemachine_token(const struct statemachine *sm, uint64_t id);
 
-bool statemachine_has_identities(const struct statemachine *sm); /* there are any */
-bool statemachine_auth_enabled(const struct statemachine *sm);   /* by EDIT_ENABLE */
-/* The command's credential is still valid, or it needs none. */
+/* Returns true if at least one role or token exists. */
+bool statemachine_has_identities(const struct statemachine *sm);
+/* Returns true if a client has switched authentication on, as with `etcdctl auth enable`. */
+bool statemachine_auth_enabled(const struct statemachine *sm);
+/* Returns true if the token named in `command` exists, has not expired, and has had no change of
+ * password since the command was accepted.  For a command that names no token, returns true if the
+ * command needs none.  Does not check permissions. */
 bool statemachine_admits(const struct statemachine *sm, const struct command *command);
-/* The same, and its roles allow every operation of this program.  Reads no keys. */
+/* Returns true if the command's token is valid (statemachine_admits), and its roles allow every
+ * operation of the command.  Reads no keys. */
 bool statemachine_permits(const struct statemachine *sm, const struct command *command);
 
-/* Each role and token as the command that made it: role_decode, token_decode (command_auth.h). */
+/* A list of roles and tokens.  Each is encoded as the command that creates it, so decode them with
+ * role_decode and token_decode (wire.h). */
 struct auth_list {
-    bool own;          /* input: only the caller's own token, if any, and its roles */
-    struct slice user; /* with `own`, only for CREDENTIAL_NODE: the token of this name instead */
+    /* The caller sets this to list only the requester's own token, if any, and that token's
+     * roles. */
+    bool own;
+    /* With `own`, the caller may name a token here to list instead of the requester's.  Only a node
+     * (CREDENTIAL_NODE) may ask for this, never a client. */
+    struct slice user;
     uint32_t n_roles, n_tokens;
-    struct blob *roles[ROLES_MAX], *tokens[TOKENS_MAX]; /* by name; by id */
+    /* The roles are sorted by name, and the tokens by id. */
+    struct blob *roles[ROLES_MAX], *tokens[TOKENS_MAX];
 };
-/* `token`: the requester's, for `own`; 0: none.  The caller owns the references. */
+/* Fills `list` with roles and tokens.  `token` is the id of the requester's token, or 0, and
+ * matters only if list->own is set.  The caller must release the list with auth_list_clear. */
 void statemachine_list_auth(const struct statemachine *sm, uint64_t token, struct auth_list *list);
-void auth_list_clear(struct auth_list *list); /* drops its references */
+/* Releases the roles and tokens in `list`, but does not free `list` itself. */
+void auth_list_clear(struct auth_list *list);
 
-/* ---- leases (src/statemachine/lease/lease_store.c)
+/* ---- looks up the leases in the replicated state.
  *
- * The state machine stores the leases and their keys.  The leader expires leases by its own clock
- * and keeps their deadlines here.  Deadlines are not replicated state: no command's result depends
- * on them. */
+ * A lease has a time to live, and the keys that are bound to it are deleted when it ends.  The
+ * state machine stores the leases and their keys (src/statemachine/lease/lease_store.c), but never
+ * expires a lease by itself.  The leader does that by its own clock, with a log entry
+ * (src/node/requests/leases.c).
+ *
+ * The leader keeps its deadline for each lease here too, because the leases are indexed here.
+ * Deadlines are not replicated, and no command's result depends on them. */
 
-/* A lease's row has one number for its `renewal`, by which the leases are also sorted:
+/* Keepalives are not logged, so a new leader cannot know how much time a lease has left.  The field
+ * `renewal` of a lease records what the log does know about its keepalives:
  *
- *   LEASE_TIMED   it has had no keepalive since `silent_since_ms` on the lease clock
- *   a term        that term's leader may have answered keepalives, but no later one has
- *   LEASE_NEW     it has had no keepalive since its grant, and is not timed yet */
+ *   LEASE_NEW     The lease has had no keepalive since it was granted.
+ *   a Raft term   The leader of that term may have answered keepalives, but no later leader has.
+ *   LEASE_TIMED   The lease has had no keepalive since statemachine_lease_clock had the value
+ *                 `silent_since_ms`.  A new leader subtracts that silence from the time to live. */
 #define LEASE_TIMED 0
 #define LEASE_NEW UINT64_MAX
 
 struct lease {
     struct lease_info info;
-    uint64_t n_keys; /* includes the changes of an unfinished entry */
+    /* How many keys are bound to the lease, including the changes of a partly applied entry. */
+    uint64_t n_keys;
     uint64_t renewal, silent_since_ms;
-    /* the node's: */
-    uint64_t due_ms;  /* see statemachine_lease_due */
-    raft_term term;   /* in which due_ms was set; 0: it was not */
-    raft_term ending; /* its end was proposed in this term */
+    /* The remaining fields are not replicated.  The node sets them while it is the leader. */
+    /* When the leader next checks the lease for expiry.  Set it only with
+     * statemachine_lease_due. */
+    uint64_t due_ms;
+    raft_term term;   /* The Raft term in which `due_ms` was set, or 0 if it is not set. */
+    raft_term ending; /* The Raft term in which this node proposed to expire the lease, or 0. */
 };
-/* Borrowed until the next apply; NULL if not found. */
+/* Returns the lease with this id, or NULL.  The pointer is valid until the next entry is
+ * applied. */
 struct lease *statemachine_lease(const struct statemachine *sm, uint64_t id);
-/* How a key with this lease expires, also a key of the past, whose lease may have ended. */
+/* Describes how a key that is bound to a lease expires. */
 struct key_lease {
-    uint64_t ttl_ms; /* as granted; 0: it has no lease */
-    bool single;     /* the lease is for this key alone */
+    uint64_t ttl_ms; /* The lease's full time to live, or 0 if the key has no lease. */
+    bool single;     /* True if the lease was created for this key alone, by a put with a TTL. */
 };
+/* Describes the lease `id` of a key, where 0 means that the key has no lease.  An old version of a
+ * key may name a lease that has since ended.  The time to live is then LEASE_TTL_UNKNOWN_MS. */
 struct key_lease statemachine_key_lease(const struct statemachine *sm, uint64_t id);
+/* Returns the number of leases, and sets *keys to the number of keys that are bound to them. */
 uint64_t statemachine_count_leases(const struct statemachine *sm, uint64_t *keys);
-struct lease *statemachine_next_lease(const struct statemachine *sm, uint64_t id); /* next by id */
-/* The lease clock: the time that leaders have counted (src/node/requests/leases.c). */
+/* Returns the lease with the smallest id above `id`, or NULL if there is none. */
+struct lease *statemachine_next_lease(const struct statemachine *sm, uint64_t id);
+/* Returns the lease clock: a replicated total of the milliseconds for which leaders have reported
+ * being in office.  It tells a new leader how long a lease has certainly gone without a keepalive
+ * (src/node/requests/leases.c). */
 uint64_t statemachine_lease_clock(const struct statemachine *sm);
-/* The shortest time to live of the leases that were not renewed in this term; UINT64_MAX: there are
- * none.  0: many wait to be timed, and each COMMAND_LEASE_TIME does that for some thousand. */
+/* Returns the shortest time to live among the leases that have had no keepalive in `term`, or
+ * UINT64_MAX if there is no such lease.  The leader derives from this how often it must log a
+ * COMMAND_LEASE_TIME, which measures for how long those leases have been without a keepalive.
+ *
+ * Returns 0 if such a command is needed soon, because leases from earlier terms, or thousands of
+ * new leases, are still waiting for that measurement to start. */
 uint64_t statemachine_silent_ttl_ms(const struct statemachine *sm, raft_term term);
-/* Returns the value for `granted` in a command that expires this lease.  The result is never 0,
- * because an expiry with 0 would end the lease even after a touch has restarted it. */
+/* Returns the log index that identifies the current grant of `lease`.  A command that expires the
+ * lease carries this index, and fails if the lease was granted again or touched in the meantime.
+ * The result is never 0, because 0 in that command would disable the check. */
 raft_index lease_grant_index(const struct lease *lease);
-/* The one with the least `term` and then `due_ms`, or NULL. */
+/* Returns the lease that the leader must check for expiry first, or NULL if there are no leases.
+ * Leases whose deadline was set in an earlier term come first, and then the earliest `due_ms`. */
 struct lease *statemachine_first_due(const struct statemachine *sm);
+/* Sets the time at which the leader of `term` next checks `lease` for expiry. */
 void statemachine_lease_due(struct statemachine *sm, struct lease *lease, raft_term term,
                             uint64_t due_ms);
-/* A page of the lease's keys after `after` (size 0: from the first), as statemachine_list returns
- * it, but with nothing in the items except the keys.  While statemachine_is_applying, this shows
- * the unfinished entry. */
+/* Lists one page of the keys that are bound to lease `id`, starting after the key `after`, or at
+ * the first key if `after` is empty.  Call it again until result->complete is set.  The items have
+ * only their `key` set.  The list includes the changes of an entry that is only partly applied. */
 MUST_CHECK enum err statemachine_lease_keys(struct statemachine *sm, uint64_t id,
                                             struct slice after, struct list_result *result,
                                             uint64_t *work);
-/* OK if the token has this access to every key of the lease, else ERR_FORBIDDEN or the store's
- * error.  Token 0 is not checked.  Spends from *work, but always completes. */
+/* Returns OK if `token` has `access` to every key of lease `id`, or if `token` is 0.  Otherwise
+ * returns ERR_FORBIDDEN or an error of the store.  Subtracts its cost from the time budget `*work`,
+ * but finishes even if the budget runs out. */
 MUST_CHECK enum err statemachine_authorize_lease(struct statemachine *sm, uint64_t id,
                                                  uint64_t token, enum auth_access access,
                                                  uint64_t *work);
 
-/* ---- the configuration as of the applied index (meta row `configuration`, readable text)
+/* ---- the cluster's members, as of the applied index.
  *
- * RAFT_MEMBERS entries replace it.  When one that is not joint is applied, the announcements of
- * former members are deleted, and their ids are remembered (row `removed`). */
+ * Each RAFT_MEMBERS entry replaces the configuration, which says who the members are.  In addition,
+ * each member *announces* its name and addresses with a COMMAND_ANNOUNCE.  Applying a configuration
+ * that is not joint deletes the announcements of removed members, and records their ids.
+ *
+ * src/statemachine/configuration.c and members.c have the implementation. */
 
-/* False: no configuration is known yet.  `index` is that of its entry; 0: loaded at startup. */
+/* Copies the applied Raft configuration to *out, or returns false if none is known yet.  Sets
+ * *index to the index of its log entry, or to 0 if it is the configuration from
+ * statemachine_bootstrap. */
 bool statemachine_configuration(const struct statemachine *sm, struct configuration *out,
                                 raft_index *index);
-/* Sets the initial configuration, which is the same on every node, including one that joins later
- * and replays the whole log.  It applies until an entry replaces it, and is kept for joining nodes
- * (row `initial_configuration`).  Stored with the next batch.  ASSERT: no configuration is known
- * yet. */
+/* Sets the configuration with which the cluster was first started.  It must be the same on every
+ * node, including a node that joins later and replays the whole log.  It applies until a log entry
+ * replaces it, and remains available for joining nodes (statemachine_first_configuration).  The
+ * next flush stores it.  Call this only if no configuration is known yet. */
 void statemachine_bootstrap(struct statemachine *sm, const struct configuration *configuration);
-/* The members as an encoded `struct roster`, which the caller owns.  NULL before the first
- * configuration entry, and during a change. */
+/* Encodes the configuration and the members' announced names and addresses as a `struct roster`
+ * (wire.h), to be sent to a witness.  The caller must release the result.  Returns NULL before the
+ * first configuration entry is applied, and while the configuration is joint. */
 struct blob *statemachine_roster(const struct statemachine *sm);
-/* For a witness, which applies no entries.  False: it is invalid or outdated. */
+/* A witness stores no data and applies no entries, so it learns the members from the list that
+ * statemachine_roster has encoded on another node.  This function stores that list.  Returns false
+ * if the list is invalid, or older than the stored configuration. */
 bool statemachine_adopt_roster(struct statemachine *sm, struct slice roster);
-/* The cluster's initial configuration.  False if unknown. */
+/* Copies to *out the configuration with which the cluster was first started.  Returns false if this
+ * state does not have it. */
 bool statemachine_first_configuration(const struct statemachine *sm, struct configuration *out);
-/* Whether this id is a former member.  The last REMOVED_MAX are remembered. */
+/* The state remembers the ids of this many of the most recently removed members. */
 enum { REMOVED_MAX = 64 };
 bool statemachine_was_removed(const struct statemachine *sm, raft_id id);
-/* Something waits to be sealed. */
+/* Returns true if the state has changes that are not durable in the store.  Always returns false
+ * after applying has failed, because such a state must not be flushed. */
 bool statemachine_unsaved(const struct statemachine *sm);
 
-/* What a member has announced, or NULL.  Borrowed until the next apply. */
+/* Returns the name and addresses that member `id` has announced, or NULL if it has announced none.
+ * The pointer is valid until the next entry is applied. */
 const struct member_info *statemachine_member(const struct statemachine *sm, raft_id id);
-/* The same for all members.  Returns how many of `out` (MEMBERS_MAX elements) were filled. */
+/* Copies the announced names and addresses of all members to `out`, which must have MEMBERS_MAX
+ * elements, and returns their number.  The strings are valid until the next entry is applied. */
 uint32_t statemachine_members(const struct statemachine *sm, struct member_info *out);
 
 #endif

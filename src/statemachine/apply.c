@@ -1,8 +1,9 @@
-/* apply.c - entries to commands, and commands to the modules that carry them out.
+/* apply.c - decodes each committed log entry, and passes its command to the module that applies it.
  *
- * A program, the end of a lease, and a configuration that changes the charge may take several
- * calls; every other entry takes one. Permissions and retries are checked once, before the first
- * part. */
+ * Most entries are applied in one call.  A transaction (COMMAND_PROGRAM) or the end of a lease may
+ * touch millions of keys, so it pauses when its time budget is spent, and continues in the next
+ * call.  The command's token, permissions and idempotency key are checked only in the first
+ * call. */
 #include "mvcc/mvcc.h"
 #include "mvcc/tables.h"
 #include "statemachine_private.h"
@@ -19,8 +20,9 @@
 #include <holdfast/raft.h>
 #include <holdfast/statemachine.h>
 
-/* Each call decodes the whole command again, and the first also authorizes each step.  This is
- * charged after the call's work, so that the smallest budget still makes progress. */
+/* Subtracts from the time budget `*work` the cost of decoding the command's operations, which every
+ * call repeats, and of checking their permissions in the first call.  Callers do this after the
+ * real work, because otherwise a small budget would be used up before any progress is made. */
 static void spend_on_steps(const struct command *command, bool is_first_call, uint64_t *work)
 {
     enum { WORK_DECODE_STEP = 2 };
@@ -38,11 +40,15 @@ bool statemachine_is_applying(const struct statemachine *sm)
     return is_running(sm) || sm->mvcc.unfinished_changes > 0;
 }
 
-/* Checks the identity, the idempotency key and the space.  False: `result` is final. */
+/* Decides whether a command may run, by checking its token, its idempotency key, its permissions
+ * and the disk space.  Returns false if it must not run.  `result` then has the error, or the
+ * stored result of an earlier attempt. */
 static bool admit(struct statemachine *sm, const struct record *entry,
                   const struct command *command, struct command_result *result)
 {
-    if (!statemachine_admits(sm, command)) /* nor does it get a stored result */
+    /* The token is checked first, so that a revoked token cannot fetch a stored result by
+     * retrying. */
+    if (!statemachine_admits(sm, command))
         result->err = ERR_UNAUTHENTICATED;
     else if (idempotency_is_given(&command->idempotency) &&
              idempotency_find(sm, entry, command, result))
@@ -122,7 +128,9 @@ static enum err apply_command(struct statemachine *sm, const struct record *entr
     struct command command;
     if (!command_decode_entry(entry->payload, sm->ops, &command))
         return ERR_FOREIGN;
-    if (is_running(sm)) /* the entry's bytes may have moved since the last call */
+    /* `sm->idempotency` points into the entry, which may be at another address than in the last
+     * call. */
+    if (is_running(sm))
         sm->idempotency = command.idempotency;
     uint64_t revision = sm->mvcc.revision;
     bool begins = !is_running(sm);
@@ -143,7 +151,9 @@ static enum err apply_entry(struct statemachine *sm, const struct record *entry,
     enum err err = OK;
     *done = false;
     if (!is_running(sm) &&
-        sm->mvcc.unfinished_changes > 0) /* the state was loaded with an unfinished entry */
+        /* Changes without a running transaction come from a loaded state that was flushed in the
+         * middle of an entry.  Roll them back before the entry is applied from its beginning. */
+        sm->mvcc.unfinished_changes > 0)
         return program_roll_back(sm, work);
     if (sm->awaits_jump)
         jump_apply(sm, sm->jump_min_revision, entry->time_ms);

@@ -1,18 +1,21 @@
-/* configuration.c - the current and former members, as of the applied index.
+/* configuration.c - keeps the Raft configuration as of the applied index, and the removed members.
  *
- * Kept as text in five rows of TABLE_META, so that a snapshot carries it and operators can read
- * it:
+ * They are stored in TABLE_META, so that snapshots include them.  The five rows are text, so that
+ * operators can read them:
  *
- *     configuration   42 simple
- *                     0123456789abcdef voter,incarnation=5a0c6f1e2b3d4f59 localhost:9001
- *                     89abcdef01234567 learner,replaces=0123456789abcdef localhost:9004
- *     cluster_version 1
- *     initial_configuration   the same, for the cluster's first one
- *     removed         76543210fedcba98 ...
- *     timeline        3f9d0c27a41be586
+ *     configuration           42 simple
+ *                             0123456789abcdef voter,incarnation=5a0c6f1e2b3d4f59 localhost:9001
+ *                             89abcdef01234567 learner,replaces=0123456789abcdef localhost:9004
+ *     initial_configuration   (the cluster's first configuration, in the same form)
+ *     cluster_version         2
+ *     removed                 76543210fedcba98 ...
+ *     timeline                3f9d0c27a41be586
  *
- * The first line gives the entry that it came from, and whether it is joint (or bootstrapping:
- * no entry yet).  The cluster version and the timeline outlast a restore. */
+ * A configuration begins with the index of its log entry and its kind: "simple", "joint", or
+ * "bootstrapping" if it comes from no entry.  One line for each member follows.
+ *
+ * The timeline identifies the cluster's sequence of revisions (statemachine_timeline).  A restore
+ * keeps the timeline and the cluster version, and removes the other rows. */
 #include "mvcc/tables.h"
 #include "statemachine_private.h"
 
@@ -39,7 +42,7 @@ static const char ROW[] = "configuration", ROW_FIRST[] = "initial_configuration"
 
 enum { REMOVED_TEXT_MAX = REMOVED_MAX * 17 + 1 };
 
-/* ---- to text */
+/* ---- writing the rows */
 
 static int write_member(const struct configuration *configuration, uint32_t i, char *out,
                         size_t capacity)
@@ -59,7 +62,8 @@ static int write_member(const struct configuration *configuration, uint32_t i, c
                     configuration->raft_addr[i]);
 }
 
-/* The text is valid until the next call. */
+/* Formats `configuration` as text, and stores it in the meta row named `row`.  Returns the text,
+ * which is in a static buffer and so is valid only until the next call. */
 static struct slice put_row(struct statemachine *sm, const char *row, raft_index index,
                             const struct configuration *configuration)
 {
@@ -76,7 +80,8 @@ static struct slice put_row(struct statemachine *sm, const char *row, raft_index
     return slice_of(text, (size_t)size);
 }
 
-/* Before the first entry, a node has the configuration that it was started with. */
+/* Updates the configuration's part of the digest, by which nodes compare their states.  A
+ * configuration that no log entry has set comes from the node's own startup, and is left out. */
 static void update_checksum(struct statemachine *sm, struct slice row)
 {
     uint16_t version = sm->configuration.members.version;
@@ -99,17 +104,21 @@ static void put_removed(struct statemachine *sm)
     tables_put_text(&sm->mvcc.tables, ROW_REMOVED, slice_of(text, (size_t)size));
 }
 
-/* The first entry has the random incarnations of the first members, so it differs even between
- * clusters with the same addresses and the same id. */
+/* Derives the timeline, a number that distinguishes this cluster's revisions from those of a
+ * rebuilt cluster.  The first configuration entry contains random numbers (the incarnations of the
+ * members' data directories), so it differs even between clusters with the same addresses and id.
+ * The lowest bit is set because 0 means that there is no timeline yet. */
 static void begin_timeline(struct statemachine *sm, struct slice first_entry)
 {
     sm->timeline = checksum(0, first_entry) | 1;
     tables_put_id(&sm->mvcc.tables, ROW_TIMELINE, sm->timeline);
 }
 
-/* ---- from text */
+/* ---- parsing the rows */
 
-/* Takes the bytes before `end`, and skips `end`; false if `end` is missing. */
+/* Copies the text from *at up to the next character `end` into `out`, as a C string, and moves *at
+ * past that character.  Returns false if `end` does not occur before `stop`, or `out` is too
+ * small. */
 static bool take(const char **at, const char *stop, char end, char *out, size_t capacity)
 {
     const char *found = memchr(*at, end, (size_t)(stop - *at));
@@ -184,7 +193,8 @@ static bool parse_removed(struct statemachine *sm, struct slice text)
     return true;
 }
 
-/* Version 0: the row is absent, or not a version that this program supports. */
+/* Reads the stored cluster version.  Sets *out to 0 if the row is absent, or if this release does
+ * not support the version. */
 static enum err load_version(struct statemachine *sm, uint16_t *out)
 {
     struct slice text;
@@ -200,7 +210,8 @@ enum err configuration_load(struct statemachine *sm)
     struct slice text;
     uint16_t version;
     enum err err = load_version(sm, &version);
-    sm->configuration.members.version = version; /* all that a restored state has of it */
+    /* A restored state has no configuration row, but must keep its cluster version. */
+    sm->configuration.members.version = version;
     if (err == OK)
         err = tables_get_id(&sm->mvcc.tables, ROW_TIMELINE, &sm->timeline);
     if (err == OK || err == ERR_NOT_FOUND)
@@ -225,7 +236,7 @@ enum err configuration_load(struct statemachine *sm)
     return err == OK && !parse_removed(sm, text) ? ERR_CORRUPT : err;
 }
 
-/* ---- changes */
+/* ---- changing the configuration */
 
 static void remember_removed(struct statemachine *sm, raft_id id)
 {
@@ -234,7 +245,8 @@ static void remember_removed(struct statemachine *sm, raft_id id)
     sm->removed[sm->n_removed++] = id;
 }
 
-/* Records the members of `before` that have been removed. */
+/* Finds the members of `before` that are not in the current configuration.  Deletes their announced
+ * addresses, and records their ids as removed. */
 static void drop_departed(struct statemachine *sm, const struct configuration *before)
 {
     bool any = false;
@@ -286,7 +298,8 @@ void statemachine_bootstrap(struct statemachine *sm, const struct configuration 
     ASSERT(!sm->configured && configuration_valid(configuration));
     sm->configuration = sm->first = *configuration;
     sm->configured = sm->first_known = true;
-    /* A restored state still holds the announcements of its original cluster. */
+    /* A restored state still has the names and addresses of the old cluster's members.  Delete
+     * those that are not members of the new cluster. */
     for (uint32_t i = sm->n_members; i-- > 0;)
         if (configuration_slot(configuration, sm->members[i].id) < 0)
             members_forget(sm, sm->members[i].id);
@@ -294,7 +307,7 @@ void statemachine_bootstrap(struct statemachine *sm, const struct configuration 
     put_row(sm, ROW_FIRST, 0, &sm->first);
 }
 
-/* ---- a witness's roster */
+/* ---- the list of members for a witness, which applies no entries */
 
 struct blob *statemachine_roster(const struct statemachine *sm)
 {
@@ -348,7 +361,8 @@ bool statemachine_first_configuration(const struct statemachine *sm, struct conf
 uint16_t statemachine_version(const struct statemachine *sm)
 {
     uint16_t version = sm->configuration.members.version;
-    return version != 0 ? version : cluster_version_supported(); /* a state without a cluster */
+    /* The version is 0 only in a state that has never belonged to a cluster. */
+    return version != 0 ? version : cluster_version_supported();
 }
 
 uint64_t statemachine_timeline(const struct statemachine *sm)

@@ -1,14 +1,18 @@
-/* idempotency.c - stores the results of commands with an idempotency key, and returns them for
- * retries.
+/* idempotency.c - stores the result of each command that has an idempotency key, and returns that
+ * result if the client retries the command.
  *
- * All results are in memory as well as in TABLE_IDEMPOTENCY (command_idempotency.h).  A result is
- * dropped when its client acknowledges it or its window has passed; it is never evicted.
+ * All results are kept in memory, and as rows of TABLE_IDEMPOTENCY (encoded by wire.h).  A result
+ * is dropped when its client acknowledges it, or when its *window* has passed: the time for which
+ * the command asked it to be kept.  A result is never evicted to make room.  New commands are
+ * refused instead.
  *
- * Windows are measured by a separate clock, which adds up the time between entries of the same
- * term.  So a new leader whose wall clock is an hour ahead ends no window.
+ * Windows are measured by a replicated clock that adds up the differences between the time stamps
+ * of entries in the same term.  So a new leader whose wall clock is an hour ahead expires no
+ * result.
  *
- * The state may be flushed while an entry is half applied.  So idempotency_find changes nothing;
- * idempotency_applied makes all changes, once the entry is complete. */
+ * The state may be flushed while an entry is partly applied, and a rollback undoes only changes of
+ * keys.  So idempotency_find changes no row.  idempotency_applied makes all changes, once the entry
+ * is complete. */
 #include "mvcc/mvcc.h"
 #include "mvcc/tables.h"
 #include "statemachine_private.h"
@@ -46,7 +50,7 @@ struct saved_results {
     struct results_by_key by_key;
     struct results_by_end by_end;
     uint64_t n;
-    uint64_t stored_bytes; /* of the keys and values of their rows */
+    uint64_t stored_bytes; /* The total size of the results' rows, with their keys. */
     struct budget keys, bytes;
     bool has_clock;
     struct idempotency_clock clock;
@@ -69,12 +73,15 @@ static int compare_ends(const struct saved_result *a, const struct saved_result 
     return a->end_ms != b->end_ms ? (a->end_ms > b->end_ms ? 1 : -1) : compare_keys(a, b);
 }
 
-#define OWN static __attribute__((unused)) /* see write_buffer.c */
+/* These attributes replace RB_GENERATE_STATIC, which does not compile with libbsd on Linux. */
+#define OWN static __attribute__((unused))
 RB_GENERATE_INTERNAL(results_by_key, saved_result, by_key, compare_keys, OWN)
 RB_GENERATE_INTERNAL(results_by_end, saved_result, by_end, compare_ends, OWN)
 
-/* ---- the clock */
+/* ---- the clock by which stored results expire */
 
+/* Returns the time of `entry` on the clock by which stored results expire.  Only time stamps of the
+ * same term are compared, because the wall clocks of two leaders may differ. */
 static uint64_t time_at(const struct saved_results *all, const struct record *entry)
 {
     const struct idempotency_clock *clock = &all->clock;
@@ -89,7 +96,9 @@ static struct slice clock_row(const struct saved_results *all,
     return all->has_clock ? slice_of(out, IDEMPOTENCY_CLOCK_SIZE) : NO_ROW;
 }
 
-/* Once a second is enough: time lost at a leader change only lengthens the windows. */
+/* Stores `now_ms` in the clock by which results expire, at most once a second within a term.  A
+ * change of leader loses the time since the last update, but that only keeps results a bit
+ * longer. */
 static void tick(struct statemachine *sm, const struct record *entry, uint64_t now_ms)
 {
     struct saved_results *all = sm->saved_results;
@@ -103,7 +112,7 @@ static void tick(struct statemachine *sm, const struct record *entry, uint64_t n
                    clock_row(all, after));
 }
 
-/* ---- in memory */
+/* ---- the results in memory */
 
 static struct saved_result *find(struct saved_results *all, uint64_t owner, struct slice key)
 {
@@ -155,7 +164,7 @@ static void forget(struct saved_results *all, struct saved_result *saved_result)
     free(saved_result);
 }
 
-/* ---- with their rows */
+/* ---- changing a result both in memory and in its table */
 
 static void store(struct statemachine *sm, struct saved_result *saved_result)
 {
@@ -164,7 +173,8 @@ static void store(struct statemachine *sm, struct saved_result *saved_result)
     keep(sm->saved_results, saved_result);
 }
 
-/* Most results are acknowledged before the next flush, and never reach the store. */
+/* Deletes a stored result.  Clients acknowledge most results before the next flush, so the row
+ * usually just leaves the write buffer and never reaches the disk. */
 static void drop(struct statemachine *sm, struct saved_result *saved_result)
 {
     tables_replace(&sm->mvcc.tables, TABLE_IDEMPOTENCY, key_of(saved_result),
@@ -174,8 +184,9 @@ static void drop(struct statemachine *sm, struct saved_result *saved_result)
 
 /* ---- before a command */
 
-/* A small retry may return a result of megabytes.  Then the retry is as expensive as the original
- * request was, and must wait in the same queue. */
+/* Returns true if the stored result is larger than an ordinary entry may return.  A small retry can
+ * fetch a result of megabytes.  Such a retry is as expensive as the original request, so the leader
+ * must propose it again through its queue for expensive writes. */
 static bool is_too_large_for(const struct record *entry, const struct command *command,
                              struct slice stored_result)
 {
@@ -239,7 +250,8 @@ static void remember(struct statemachine *sm, const struct command_result *resul
     const struct idempotency *idempotency = &sm->idempotency;
     struct saved_result *old = find(sm->saved_results, sm->idempotency_owner, idempotency->key),
                         *new;
-    if (result->replayed) { /* a repetition may ask for a longer window */
+    /* The result is stored already, but the retry may ask to keep it for longer. */
+    if (result->replayed) {
         struct idempotency_row row = row_of(old);
         if (row.window_ms >= idempotency->window_ms)
             return;
@@ -258,7 +270,9 @@ static void remember(struct statemachine *sm, const struct command_result *resul
     store(sm, new);
 }
 
-/* A result may hold a value that a compaction is meant to forget. */
+/* Returns how many expired results `entry` may drop.  A compaction drops many more than other
+ * entries, because a stored result may contain an old value that the compaction is meant to
+ * erase. */
 static int expired_limit(const struct record *entry)
 {
     bool compacts = entry->kind == RAFT_DATA && command_has_type(entry->payload, COMMAND_COMPACT);
@@ -309,7 +323,7 @@ void idempotency_drop_after(struct statemachine *sm, uint64_t revision)
             drop(sm, saved_result);
 }
 
-/* ---- load and free */
+/* ---- loading and freeing */
 
 uint64_t statemachine_idempotency_keys(const struct statemachine *sm)
 {

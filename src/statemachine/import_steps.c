@@ -1,7 +1,17 @@
-/* import_steps.c - takes over the keys of another store with their revisions (MVCC.md, "Imports").
+/* import_steps.c - applies the log entries by which `holdfast etcd-import` copies an etcd cluster.
  *
- * Between IMPORT_BEGIN and IMPORT_FINISH only the steps of one session change keys and leases.  A
- * step is checked before it changes anything, and is small enough to be applied at once. */
+ * The copy must keep etcd's revision numbers, which an ordinary write cannot choose.  So the tool
+ * sends COMMAND_IMPORT entries, called steps.  A typical import is
+ *
+ *     IMPORT_BEGIN        lock out clients
+ *     IMPORT_LOAD ...     insert etcd's keys at their old revisions, without their history
+ *     IMPORT_APPEND ...   replay etcd's newer changes as ordinary revisions
+ *     IMPORT_SET_LEASES   give the leases their times to live
+ *     IMPORT_FINISH       admit clients
+ *
+ * In between, only steps with the session number of the latest IMPORT_BEGIN may change keys and
+ * leases.  Each step is checked before it changes anything, and is small enough to be applied in
+ * one call.  docs/internals/MVCC.md, "Imports", has more. */
 #include "mvcc/mvcc.h"
 #include "mvcc/rows.h"
 #include "mvcc/tables.h"
@@ -21,10 +31,12 @@
 #include <stdio.h>
 
 static const char IMPORT_ROW[] = "import";
-#define FIRST_SUB (UINT64_C(1) << 31) /* above the changes of any ordinary revision */
+/* A key that is inserted into an old revision needs a number within that revision (kv_position.sub)
+ * that no other change has.  These numbers start here, far above those of ordinary changes. */
+#define FIRST_SUB (UINT64_C(1) << 31)
 enum { ROW_MAX = 128 };
 
-/* ---- its row in TABLE_META */
+/* ---- the import's progress, as a row of TABLE_META */
 
 static void save(struct statemachine *sm)
 {
@@ -66,7 +78,7 @@ uint64_t statemachine_oldest_changes(const struct statemachine *sm)
            (sm->mvcc.compacted > 0 && sm->mvcc.compacted == sm->import.loaded_revision);
 }
 
-/* ---- one key */
+/* ---- importing one key */
 
 static uint64_t digest_of(struct slice key, const struct index_row *row)
 {
@@ -74,7 +86,8 @@ static uint64_t digest_of(struct slice key, const struct index_row *row)
     return import_digest(&item, row->value_checksum);
 }
 
-/* Either row may be NULL. */
+/* Updates the import's checksum and the key's lease after `key` has changed from `before` to
+ * `after`. A NULL row means that the key is absent. */
 static void note_change(struct statemachine *sm, struct slice key, const struct index_row *before,
                         const struct index_row *after)
 {
@@ -89,6 +102,8 @@ static uint32_t next_sub(struct statemachine *sm)
     return (uint32_t)(FIRST_SUB + sm->import.subs_used++);
 }
 
+/* Replaces the key by etcd's version in `change`, without making a new revision.  If `change` has
+ * version 0, only removes the key. */
 static enum err load_change(struct statemachine *sm, const struct kv_item *change, uint64_t *work)
 {
     struct mvcc *mvcc = &sm->mvcc;
@@ -107,7 +122,9 @@ static enum err load_change(struct statemachine *sm, const struct kv_item *chang
     return err;
 }
 
-/* An exact copy arrives at the source's numbers by itself.  If not, the digests will differ. */
+/* Replays one of etcd's changes as an ordinary put or delete.  If the copy was exact before, the
+ * key gets the same revision and version as in etcd, so they need not be set.  Otherwise the import
+ * tool notices that its checksum differs from sm->import.digest. */
 static enum err append_change(struct statemachine *sm, const struct kv_item *change, uint64_t *work)
 {
     struct mvcc *mvcc = &sm->mvcc;
@@ -173,13 +190,16 @@ static enum err append(struct statemachine *sm, struct slice changes, uint64_t t
         if (more && next.revision == change.revision)
             continue;
         mvcc_commit(&sm->mvcc);
-        if (sm->mvcc.revision != change.revision) /* it only deleted keys that were not there */
+        /* A revision that only deletes keys which the copy lacks changes nothing here, so the
+         * revision number did not advance.  Set it to etcd's number, which also marks the copy as
+         * not exact. */
+        if (sm->mvcc.revision != change.revision)
             compact_all(sm, change.revision, time_ms);
     }
     return OK;
 }
 
-/* ---- any step */
+/* ---- checking and running a step */
 
 static uint64_t count_contents(const struct statemachine *sm)
 {

@@ -1,5 +1,8 @@
-/* key_reads.c - the public face of src/statemachine/mvcc.  Results are copies, so the read of the
- * store ends with each call, or batch of calls. */
+/* key_reads.c - the public functions that read keys and their history, and that drive compaction.
+ *
+ * Most of them call the function in mvcc/ that does the work, and then end the store's read
+ * transaction, because an open one keeps LMDB from reusing pages.  That is safe because all results
+ * are copies. */
 #include "mvcc/mvcc.h"
 #include "mvcc/tables.h"
 #include "statemachine_private.h"
@@ -81,7 +84,9 @@ void statemachine_prefetch(struct statemachine *sm, const struct record *entry, 
         if (op->scope == SCOPE_KEY && key_extra_segments(op->key) == 0 &&
             tables_get(tables, TABLE_KEYS, op->key, &row) == ERR_NOT_FOUND)
             (void)!tables_get(tables, TABLE_DELETED, op->key, &row);
-        mvcc_spend(&sm->mvcc, work, 4 * WORK_LOOKUP); /* with the system calls */
+        /* Requesting pages makes system calls, so a key costs about as much time as four
+         * searches. */
+        mvcc_spend(&sm->mvcc, work, 4 * WORK_LOOKUP);
     }
     tables->store->no_wait = false;
     tables_end_read(tables);
@@ -111,7 +116,9 @@ enum err statemachine_changes(struct statemachine *sm, const struct changes_quer
                               struct kv_position *at, struct kv_page *out, uint64_t *work)
 {
     if (at->revision > 0 && at->revision == sm->import.loaded_revision)
-        return ERR_COMPACTED; /* its rows are not the changes that the source has made */
+        /* An import from etcd filled this revision with copies of keys.  They are not the changes
+         * that etcd made in the revision, so a watch must not report them. */
+        return ERR_COMPACTED;
     return end_read(sm, mvcc_changes(&sm->mvcc, query, at, out, work));
 }
 

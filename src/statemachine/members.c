@@ -1,7 +1,7 @@
-/* members.c - the members' announced names and addresses.
+/* members.c - stores the name and addresses that each member has announced with a COMMAND_ANNOUNCE.
  *
- * Few and small, so all are kept in memory and as rows in TABLE_MEMBERS, whose value is the
- * announcing command from the log. */
+ * There are few members, so all announcements are kept in memory.  Each is also a row of
+ * TABLE_MEMBERS, whose key is the member's id and whose value is the encoded command. */
 #include "mvcc/tables.h"
 #include "statemachine_private.h"
 
@@ -24,7 +24,7 @@ static struct slice member_key(raft_id id, unsigned char out[MEMBER_KEY_SIZE])
     return slice_of(out, MEMBER_KEY_SIZE);
 }
 
-/* The member's index, or its insertion point. */
+/* Returns the position of member `id` in the sorted array sm->members, or where to insert it. */
 static uint32_t member_index(const struct statemachine *sm, raft_id id)
 {
     uint32_t i = 0;
@@ -39,7 +39,8 @@ const struct member_info *statemachine_member(const struct statemachine *sm, raf
     return i < sm->n_members && sm->members[i].id == id ? &sm->members[i].info : NULL;
 }
 
-/* False if the table is full. */
+/* Adds or replaces the announcement of member `id` in memory.  Returns false if the member is new
+ * and sm->members is full. */
 static bool remember(struct statemachine *sm, raft_id id, struct slice command)
 {
     uint32_t i = member_index(sm, id);
@@ -56,7 +57,7 @@ static bool remember(struct statemachine *sm, raft_id id, struct slice command)
 
     struct command decoded;
     enum err err = command_decode(blob_slice(member->announcement), sm->ops, &decoded);
-    ASSERT(err == OK); /* the caller has decoded the same bytes */
+    ASSERT(err == OK); /* The caller has already decoded the same bytes successfully. */
     member->info = decoded.member;
     return true;
 }

@@ -1,14 +1,17 @@
-/* revision_jump.c - the revision of a cluster that continues from an old state.
+/* revision_jump.c - chooses the revision at which a restored or recovered cluster continues.
  *
- * Clients still hold revisions that the old cluster issued after the state was saved: in watches,
- * caches and fencing tokens.  Nothing in the state says how far it got, but time does.  The new
- * cluster jumps to a clock that counts 100,000 revisions a second since 2026, faster than any
- * cluster writes.  So no cluster ever overtakes that clock, and each restore lands above all
- * earlier ones, whichever backup it uses.  A fixed step, such as 10^9, would not do: it gives the
- * same revision each time that a backup is restored.
+ * The old cluster may have gone on after its state was saved, and clients still hold those later
+ * revisions in watches, caches and fencing tokens.  The new cluster must not issue them again.  The
+ * state does not say how far the old cluster got, but the time gives an upper bound.
  *
- * The time is that of a log entry, so all nodes agree.  After `restore` it is the first leader's
- * first entry, and a row of `meta` asks for the jump.  After `recover` it is a COMMAND_JUMP. */
+ * So the new cluster's revision jumps to the value of a *revision clock*, which counts 100,000
+ * revisions a second since 2026.  No cluster writes that fast.  Each restore therefore lands above
+ * all revisions issued before, whichever backup it uses.  Adding a fixed number such as 10^9 would
+ * not work: restoring the same backup twice would give the same revision twice.
+ *
+ * The time comes from a log entry, so all nodes compute the same revision.  After `holdfast
+ * restore`, a row of TABLE_META makes the first applied entry jump.  After `holdfast recover`, the
+ * entry is a COMMAND_JUMP. */
 #include "mvcc/mvcc.h"
 #include "mvcc/rows.h"
 #include "mvcc/tables.h"
@@ -24,9 +27,10 @@ enum { REVISIONS_PER_MS = 100, STEP_WITHOUT_CLOCK = 1000 * 1000 * 1000 };
 
 static const char AWAITED_ROW[] = "awaits_jump";
 
-/* ---- where to */
+/* ---- choosing the new revision */
 
-/* Saturates above JUMP_REVISION_MAX. */
+/* Converts a wall-clock time to a revision that no cluster can have reached by that time.  The time
+ * is capped so that the product cannot overflow; a capped result is above JUMP_REVISION_MAX. */
 static uint64_t revision_clock(uint64_t time_ms)
 {
     return REVISIONS_PER_MS * min_u64(excess(time_ms, EPOCH_MS), JUMP_REVISION_MAX);
@@ -34,7 +38,8 @@ static uint64_t revision_clock(uint64_t time_ms)
 
 uint64_t jump_target(const struct jump *jump, enum jump_fault *fault)
 {
-    /* A state that is ahead of the clock, as after --min-revision, stays as far ahead. */
+    /* The old revision may be higher than the one that its time implies, for example after an
+     * earlier restore with --min-revision.  The new revision keeps that lead. */
     uint64_t then = revision_clock(jump->latest.time_ms);
     uint64_t lead = excess(jump->latest.revision, then);
     uint64_t target = revision_clock(jump->now_ms) + lead + 1;
@@ -53,8 +58,11 @@ void jump_apply(struct statemachine *sm, uint64_t min_revision, uint64_t time_ms
     enum jump_fault fault;
     mvcc_jump(&sm->mvcc, jump_target(&jump, &fault), time_ms);
     tables_put_text(&sm->mvcc.tables, AWAITED_ROW, NO_ROW);
-    sm->charge_limit = CHARGE_LIMIT_UNSET; /* other disks promised it */
-    leases_forget_silence(sm);             /* the old cluster may have answered later keepalives */
+    /* The old limit on writes was based on the free disk space of the old cluster's members. */
+    sm->charge_limit = CHARGE_LIMIT_UNSET;
+    /* The old cluster may have answered keepalives after this state was saved, so every lease gets
+     * its full time to live again. */
+    leases_forget_silence(sm);
     sm->awaits_jump = false;
     sm->urgent = true;
 }
@@ -73,7 +81,8 @@ enum err jump_load(struct statemachine *sm)
 
 /* ---- restoring */
 
-/* Makes the latest revision unfinished again, so that it can be rolled back. */
+/* Turns the latest revision back into a partly applied one, so that mvcc_undo can roll back its
+ * changes one by one. */
 static enum err reopen_revision(struct mvcc *mvcc)
 {
     struct change_row last;
@@ -100,7 +109,10 @@ enum err statemachine_restore(struct statemachine *sm, const struct restore_poin
     *done = err == OK && mvcc->unfinished_changes == 0 && mvcc->revision == point->revision;
     if (!*done)
         return err;
-    if (point->revision < point->latest.revision) { /* the jump still starts from the latest */
+    /* The rollback has restored old data, but clients have seen the revision numbers that it
+     * removed. So set the revision back to the highest one, from which the later jump is
+     * computed. */
+    if (point->revision < point->latest.revision) {
         idempotency_drop_after(sm, point->revision);
         mvcc_jump(mvcc, point->latest.revision, point->latest.time_ms);
     }

@@ -1,7 +1,8 @@
-/* statemachine.c - loads the state at startup and flushes it in batches.
+/* statemachine.c - loads the state at startup, and hands its changes to the store for each flush.
  *
- * The meta rows go with every batch, in the same transaction as the changes of the entries up to
- * the applied index that they record: never one without the other. */
+ * The state's counters, such as the applied index and the revision, live in memory.  Each flush
+ * adds them to its batch as rows of TABLE_META.  The store writes a batch in one transaction, so
+ * after a crash the stored counters always match the stored data. */
 #include <holdfast/statemachine.h>
 
 #include "mvcc/mvcc.h"
@@ -19,7 +20,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* ---- meta: readable text; numbers are decimal, the digest is hexadecimal */
+/* ---- the rows of TABLE_META, which are text: decimal numbers, and hexadecimal checksums */
 
 enum { META_TEXT_SIZE = 48 };
 
@@ -27,18 +28,22 @@ static const char *const divergence_names[] = {
     [DIVERGENCE_UNDECIDED] = "undecided ", [DIVERGENCE_CONFIRMED] = "differs "
 };
 
-/* "keys", "digest" and "meta_digest" describe the applied index.  During an unfinished entry, three
- * more rows describe the tables' actual contents. */
+/* The rows "keys" and "digest" describe the state at the applied index.  A flush in the middle of
+ * an entry also stores part of that entry's changes.  It then adds three rows named
+ * "unfinished_...", which describe what the tables really contain. */
 static const char KEYS_ROW[] = "keys", DIGEST_ROW[] = "digest";
 static const char CHANGES_ROW[] = "unfinished_changes";
-static const char BACKUP_ROW[] = "last_backup_ms"; /* absent before the first */
+/* This row is absent until a client has reported a verified backup. */
+static const char BACKUP_ROW[] = "last_backup_ms";
 static const char PUTS_ROW[] = "puts_digest";
-static const char PROTECTIONS_ROW[] = "protections"; /* absent if no node has required any */
+/* This row is absent if no node has ever required authentication or TLS between peers. */
+static const char PROTECTIONS_ROW[] = "protections";
 
 #define AT(member) offsetof(struct statemachine, member)
+/* The counters that every flush stores in TABLE_META, with the names of their rows. */
 static const struct {
     const char *name;
-    size_t offset; /* of a uint64_t */
+    size_t offset; /* The offset of the counter, a uint64_t, within struct statemachine. */
 } NUMBERS[] = {
     { "applied_index", AT(applied) },
     { "applied_term", AT(applied_term) },
@@ -64,7 +69,9 @@ static uint64_t *number_at(struct statemachine *sm, unsigned i)
     return (void *)((char *)sm + NUMBERS[i].offset);
 }
 
-/* Derives the sum of the rows from a digest. */
+/* Reads the digest in the meta row `name`, and recovers from it the sum of the rows' checksums.  A
+ * digest is that sum plus a term for the revision, the compaction revision and the number of
+ * `keys`, so the function subtracts this term. */
 static enum err get_sum(struct statemachine *sm, const char *name, uint64_t keys, uint64_t *sum)
 {
     enum err err = tables_get_id(&sm->mvcc.tables, name, sum);
@@ -72,6 +79,8 @@ static enum err get_sum(struct statemachine *sm, const char *name, uint64_t keys
     return err;
 }
 
+/* Loads the counters of a partly applied entry, if the last flush happened in the middle of one.
+ * The next statemachine_apply_part rolls that part back. */
 static enum err load_unfinished(struct statemachine *sm)
 {
     struct mvcc *mvcc = &sm->mvcc;
@@ -119,7 +128,8 @@ static enum err load_protections(struct statemachine *sm)
     return err == ERR_NOT_FOUND ? OK : err;
 }
 
-/* All rows are there, or none in a store that has never seen a batch. */
+/* Loads the counters and checksums from TABLE_META.  A store that was never flushed has none of
+ * these rows.  Any other store must have all of them, or it is corrupt. */
 static enum err load_meta(struct statemachine *sm)
 {
     struct mvcc *mvcc = &sm->mvcc;
@@ -198,7 +208,7 @@ static void put_meta(struct statemachine *sm)
         put_divergence(sm);
 }
 
-/* ---- load and free */
+/* ---- loading and freeing */
 
 enum err statemachine_new(struct state_store *store, struct statemachine **out)
 {
@@ -219,8 +229,10 @@ enum err statemachine_new(struct state_store *store, struct statemachine **out)
         err = loaders[i](sm);
     sm->durable_charges = charges_now(sm);
     tables_end_read(&sm->mvcc.tables);
-    /* Keep the stored digest while an entry is unfinished, and after a restore, which removes the
-     * configuration. */
+    /* Compute the checksum of the counters from what was loaded, except in two cases where only the
+     * stored checksum is right.  After a flush in the middle of an entry, the counters include part
+     * of that entry.  After a restore, the configuration that the checksum covers has been
+     * removed. */
     if (sm->mvcc.unfinished_changes == 0 && (sm->configuration_index != 0 || sm->applied == 0))
         sm->meta_digest = meta_digest_of(sm);
     if (err != OK) {
@@ -303,7 +315,9 @@ uint64_t statemachine_swept(const struct statemachine *sm)
     return sm->mvcc.swept;
 }
 
-/* A sweep that finds nothing to delete leaves nothing to flush. */
+/* With nothing buffered and no flush in progress, the store has every delete of a compacted
+ * version.  `durable_swept` can still lag then, because a pass that found nothing to delete causes
+ * no flush. */
 uint64_t statemachine_durable_swept(const struct statemachine *sm)
 {
     return sm->mvcc.tables.open.n == 0 && !sm->is_flushing ? sm->mvcc.swept : sm->durable_swept;
@@ -358,7 +372,7 @@ bool statemachine_sealed(const struct statemachine *sm)
     return sm->is_flushing;
 }
 
-/* ---- batches */
+/* ---- flushing */
 
 struct state_job *statemachine_seal(struct statemachine *sm, raft_index *applied)
 {
@@ -384,9 +398,13 @@ struct state_job *statemachine_seal(struct statemachine *sm, raft_index *applied
 void statemachine_flushed(struct statemachine *sm, struct state_job *job)
 {
     ASSERT(sm->is_flushing && job == &sm->job);
-    ASSERT(!sm->mvcc.tables.store_reading); /* such a read would lack the job's rows */
+    /* A read transaction that began before the flush would not see the rows that are freed
+     * below. */
+    ASSERT(!sm->mvcc.tables.store_reading);
     buffer_clear(&sm->mvcc.tables.sealed);
-    tables_forget_gaps(&sm->mvcc.tables); /* their tombstones are probably gone */
+    /* The cached runs of deleted keys are of little use now that the flush has removed those
+     * keys. */
+    tables_forget_gaps(&sm->mvcc.tables);
     free(sm->job.changes);
     sm->job.changes = NULL;
     sm->job.n = 0;

@@ -1,12 +1,14 @@
 /* verify_state.c - reads the whole state, and checks that its parts agree with each other.
  *
- * The digest is kept up to date change by change, so it shows that nodes have applied the same
- * entries.  That the store still holds what was applied shows only here.
+ * The digest that nodes compare is updated with each change, so it only shows that they have
+ * applied the same entries.  This check shows that the store still holds what was applied.
  *
- * Links are checked by a sum, without following them.  Each change adds a checksum of its key and
- * position, and each link or index row subtracts that of its target.  If nothing remains, every
- * change is the target of exactly one link.  Links only lead backward, and a key has one index row.
- * So the changes of a key form one chain, in order. */
+ * Each change links to the previous change of its key, and the key's index row links to the latest
+ * one.  Following all links would read the file in random order, so they are checked by a sum
+ * instead.  Each change adds a checksum of its key and position, and each link subtracts the
+ * checksum of its target.  If the sum is 0, every change is the target of exactly one link.  Links
+ * only lead backward and a key has one index row, so the changes of each key then form one ordered
+ * chain. */
 #include "mvcc/mvcc.h"
 #include "mvcc/rows.h"
 #include "mvcc/tables.h"
@@ -24,12 +26,18 @@ struct check {
     struct statemachine *sm;
     enum state_table table;
     uint64_t sum, keys, data_bytes, prepaid;
-    uint64_t offset;    /* that the next change must have */
-    uint64_t time_ms;   /* that it must have at least */
-    uint64_t links;     /* the sum described above */
-    uint64_t shortcuts; /* the same for the rows of TABLE_VERSIONS */
+    uint64_t offset;  /* The `offset` that the next change must have if no change is missing. */
+    uint64_t time_ms; /* The time of the previous change.  The next change must not be older. */
+    /* The checksums of all changes, minus the checksums of the changes that links and index rows
+     * point to.  The result is 0 if exactly one link points to each change. */
+    uint64_t links;
+    /* The checksums of the rows that TABLE_VERSIONS should have, minus those of the rows that it
+     * has. */
+    uint64_t shortcuts;
     uint64_t leased_keys;
-    uint64_t bindings; /* checksums of the expected rows of TABLE_LEASE_KEYS, minus those found */
+    /* The checksums of the rows that TABLE_LEASE_KEYS should have, minus those of the rows that it
+     * has. */
+    uint64_t bindings;
 };
 
 bool statemachine_row_decodes(enum state_table table, struct slice key, struct slice row)
@@ -46,8 +54,9 @@ bool statemachine_row_decodes(enum state_table table, struct slice key, struct s
     }
 }
 
-/* A key and its binding change together, and a lease is dropped only after its last key.
- * False: the lease does not exist. */
+/* Notes that TABLE_LEASE_KEYS must have a row that binds `key` to `lease`.  Returns false if the
+ * lease does not exist.  That means corruption, because a lease is removed only after its last
+ * key. */
 static bool expect_binding(struct check *check, uint64_t lease, struct slice key)
 {
     unsigned char buf[LEASE_ID_SIZE + KEY_SIZE_MAX];
@@ -59,7 +68,9 @@ static bool expect_binding(struct check *check, uint64_t lease, struct slice key
     return lease == check->sm->mvcc.ending_lease || statemachine_lease(check->sm, lease) != NULL;
 }
 
-/* No read looks at a tombstone before the horizon, and the sweep leaves links to them behind. */
+/* Returns what the change of `key` at position `at` contributes to check->links.  A delete at or
+ * before mvcc.horizon contributes 0.  Compaction may have removed such a delete while a later
+ * change still links to it, which is harmless because no read follows that link. */
 static uint64_t target_checksum(const struct check *check, struct slice key, struct kv_position at,
                                 bool is_put)
 {
@@ -127,7 +138,9 @@ static enum err check_shortcut(void *arg, struct slice key, struct slice row)
     return OK;
 }
 
-/* The sweep deletes the targets of the changes up to the horizon, but keeps their links. */
+/* Adds `change` to check->links, and subtracts the previous change that it links to.  If `change`
+ * is at or before mvcc.horizon, compaction may have deleted the previous change and left the link.
+ * Such a link is subtracted only if its target still exists. */
 static enum err check_link(struct check *check, const struct change_row *change)
 {
     unsigned char buf[VERSION_KEY_MAX];
@@ -149,7 +162,9 @@ static enum err check_link(struct check *check, const struct change_row *change)
     return err == ERR_NOT_FOUND ? OK : err;
 }
 
-/* The offsets of the changes after the compaction leave no gap if none is missing. */
+/* Checks one row of TABLE_REVISIONS.  Each change records the total size of all earlier changes as
+ * its `offset`.  So after the compaction revision, a gap in the offsets reveals a missing
+ * change. */
 static enum err check_change(void *arg, struct slice key, struct slice row)
 {
     struct check *check = arg;

@@ -1,15 +1,18 @@
-/* auth_store.c - roles and tokens: authentication and permissions.
+/* auth_store.c - stores the roles and tokens, authenticates clients, and checks the permissions of
+ * commands.
  *
- * All are kept in memory and as rows in TABLE_AUTH, whose values are the commands that made
- * them:
+ * All roles and tokens are kept in memory, and as rows of TABLE_AUTH.  The value of a row is the
+ * encoded command that would create it:
  *
- *     r<name of the role>             COMMAND_SET_ROLE
- *     t<id, 8 bytes, big-endian>      COMMAND_SET_TOKEN
- *     c                               the clock, 8 bytes, big-endian
- *     e                               COMMAND_EDIT_AUTH, while auth is enabled
+ *     key                           value
+ *     r<name of the role>           COMMAND_SET_ROLE
+ *     t<id, 8 bytes, big-endian>    COMMAND_SET_TOKEN
+ *     e                             COMMAND_EDIT_AUTH; present only while auth is enabled
+ *     c                             the state's clock, 8 bytes, big-endian
  *
- * The clock changes with every entry, so its row is written with each batch only; in the digest it
- * counts immediately. */
+ * The state's clock is the latest time stamp of the applied entries, and tokens expire by it.  It
+ * changes with nearly every entry, so its row is written only once for each flush.  The row's
+ * checksum is updated at once, because nodes compare their digests independently of flushes. */
 #include "../mvcc/mvcc.h"
 #include "../mvcc/tables.h"
 #include "../mvcc/write_buffer.h"
@@ -36,24 +39,31 @@
 
 struct role {
     struct blob *row;
-    struct auth_role role; /* slices of the row */
+    struct auth_role role; /* The decoded `row`, into which its strings point. */
 };
 
 struct token {
     struct blob *row;
     struct auth_token token;
-    bool has_rights;           /* they are computed at the first use, see rights_of */
-    struct auth_rights rights; /* borrows the token's roles */
+    /* True if `rights` is valid.  rights_of computes it when it is first needed. */
+    bool has_rights;
+    /* The combined permissions of the token's roles.  It points into those roles. */
+    struct auth_rights rights;
 };
 
 struct identities {
     uint32_t n_roles, n_tokens;
-    struct role *roles[ROLES_MAX];    /* by name */
-    struct token *tokens[TOKENS_MAX]; /* by id */
+    struct role *roles[ROLES_MAX];    /* Sorted by name. */
+    struct token *tokens[TOKENS_MAX]; /* Sorted by id. */
     struct token *by_name[TOKENS_MAX];
-    struct blob *enabled;              /* its row, or NULL */
-    uint64_t clock_ms, next_expiry_ms; /* 0: none */
-    uint64_t changes;                  /* permission changes since startup */
+    /* The stored command that enabled authentication, or NULL while it is not enabled. */
+    struct blob *enabled;
+    /* `clock_ms` is the latest time stamp of the applied entries, or 0 before the first role or
+     * token.  `next_expiry_ms` is when the next token expires, or 0 if none will. */
+    uint64_t clock_ms, next_expiry_ms;
+    /* Increases whenever a role or token changes, or a token expires.  It restarts from 0 on
+     * loading. */
+    uint64_t changes;
 };
 
 enum { KEY_ROLE = 'r', KEY_TOKEN = 't', KEY_CLOCK = 'c', KEY_ENABLED = 'e' };
@@ -84,7 +94,8 @@ static uint64_t clock_row_checksum(const struct identities *all)
     return row_checksum(TABLE_AUTH, slice_of("c", 1), slice_of(value, sizeof value));
 }
 
-/* The key has no row, or has had it deleted. */
+/* Adds a row to TABLE_AUTH.  If `key` has a row already, the caller must first call delete_row, so
+ * that the old row's checksum leaves the state's digest. */
 static void put_row(struct statemachine *sm, struct slice key, struct slice row)
 {
     sm->identities->changes++;
@@ -104,7 +115,10 @@ void auth_store_save_clock(struct statemachine *sm)
                        sm->identities->clock_ms, 8);
 }
 
-/* ---- lookups: the index of the match, or the insertion point */
+/* ---- lookups
+ *
+ * Each ..._index function searches a sorted array.  It returns the index of the match, or if *found
+ * is false, the index at which to insert. */
 
 static uint32_t role_index(const struct identities *all, struct slice name, bool *found)
 {
@@ -171,7 +185,7 @@ static const struct auth_role *find_role(const struct identities *all, struct sl
     return found ? &all->roles[i]->role : NULL;
 }
 
-/* ---- the clock */
+/* ---- the clock by which tokens expire */
 
 static bool has_expired(const struct auth_token *token, uint64_t now_ms)
 {
@@ -180,7 +194,9 @@ static bool has_expired(const struct auth_token *token, uint64_t now_ms)
 
 static void find_next_expiry(struct identities *all)
 {
-    all->changes++; /* also when a token has expired */
+    /* This function also runs when a token has just expired.  That changes permissions, although no
+     * row changes. */
+    all->changes++;
     all->next_expiry_ms = 0;
     for (uint32_t i = 0; i < all->n_tokens; i++) {
         uint64_t expires_ms = all->tokens[i]->token.expires_ms;
@@ -229,7 +245,7 @@ void auth_store_applied(struct statemachine *sm, const struct record *entry)
         find_next_expiry(all);
 }
 
-/* ---- the in-memory tables */
+/* ---- the roles and tokens in memory */
 
 static void free_role(struct role *role)
 {
@@ -237,7 +253,8 @@ static void free_role(struct role *role)
     free(role);
 }
 
-/* Must be called before one of the token's roles is freed, and when its list of roles changes. */
+/* Discards the token's cached permissions, which point into its roles.  Must be called before one
+ * of those roles is freed, and when the token's list of roles changes. */
 static void forget_rights(struct token *token)
 {
     auth_rights_fini(&token->rights);
@@ -258,7 +275,8 @@ static void free_token(struct token *token)
     free(token);
 }
 
-/* Adds or replaces a role.  False: the row is invalid, or the table is full. */
+/* Decodes the role in `row`, and adds or replaces it in memory.  Returns false if the row is
+ * invalid, or if the role is new and ROLES_MAX roles exist already. */
 static bool keep_role(struct identities *all, struct slice row)
 {
     struct role *role = memory_new(sizeof *role);
@@ -280,7 +298,8 @@ static bool keep_role(struct identities *all, struct slice row)
     return true;
 }
 
-/* The same for a token, whose id and name must be new. */
+/* Decodes the token in `row`, and adds it in memory.  Returns false if the row is invalid, the
+ * token's id or name is in use, or TOKENS_MAX tokens exist already. */
 static bool keep_token(struct identities *all, struct slice row)
 {
     struct token *token = memory_new(sizeof *token);
@@ -326,7 +345,7 @@ static enum err set_role(struct statemachine *sm, struct slice row, struct kv_re
     struct auth_role role;
     unsigned char key[AUTH_KEY_MAX];
     bool found, valid = role_decode(row, &role);
-    ASSERT(valid); /* checked by command_decode */
+    ASSERT(valid); /* command_decode has already validated these bytes. */
     uint32_t i = role_index(all, role.name, &found);
     if (!found && all->n_roles == ROLES_MAX)
         return ERR_TOO_LARGE;
@@ -348,7 +367,8 @@ static enum err edit_token(struct statemachine *sm, struct token *token,
     if (err != OK)
         return err;
     struct blob *row = command_encode_token(&edited);
-    ASSERT(row != NULL); /* a valid edit keeps it valid */
+    /* auth_edit_token has accepted the edit, so the token can still be encoded. */
+    ASSERT(row != NULL);
     delete_row(sm, token_key(edited.id, key), token->row);
     forget_rights(token);
     blob_unref(token->row);
@@ -359,13 +379,15 @@ static enum err edit_token(struct statemachine *sm, struct token *token,
     return OK;
 }
 
-/* While auth is enabled, the user root must keep the role root, to be able to disable auth. */
+/* Returns true if the user or role `name` must not be removed.  While authentication is enabled,
+ * the user "root" must keep the role "root", or no client could disable authentication again. */
 static bool is_protected(const struct identities *all, struct slice name)
 {
     return all->enabled != NULL && auth_name_is_root(name);
 }
 
-/* Also revokes the role from all tokens, so that none gains a later role of the same name. */
+/* Deletes a role, and revokes it from all tokens.  Otherwise those tokens would gain the
+ * permissions of any later role with the same name. */
 static enum err delete_role(struct statemachine *sm, struct slice name, struct kv_result *result)
 {
     struct identities *all = sm->identities;
@@ -387,7 +409,8 @@ static enum err delete_role(struct statemachine *sm, struct slice name, struct k
     return OK;
 }
 
-/* Drops the token that expired first; false: none has. */
+/* Deletes the token that expired first, to make room for a new one.  Returns false if no token has
+ * expired. */
 static bool drop_expired(struct statemachine *sm, uint64_t now_ms)
 {
     struct identities *all = sm->identities;
@@ -414,7 +437,9 @@ static enum err set_token(struct statemachine *sm, struct slice row, uint64_t no
             return ERR_NO_ROLE;
     *result = (struct kv_result){ .type = KV_SET, .created = true };
     struct token *old = token_by_id(all, token.id);
-    if (old != NULL) /* the same request once more does no harm */
+    /* An identical token with this id means that the request was repeated, which is not an
+     * error. */
+    if (old != NULL)
         return slice_equal(blob_slice(old->row), row) ? OK : ERR_TOKEN_EXISTS;
     old = token_by_name(all, token.name);
     if (old != NULL && !has_expired(&old->token, now_ms))
@@ -492,7 +517,9 @@ static enum err enable(struct statemachine *sm, struct slice row)
         return OK;
     all->enabled = blob_copy(row);
     put_row(sm, slice_of("e", 1), row);
-    sm->urgent = true; /* or a crash would reopen the node until it has a leader again */
+    /* Flush at once.  Otherwise, after a crash, the node would serve clients without authentication
+     * until a leader lets it apply this entry again. */
+    sm->urgent = true;
     return OK;
 }
 
@@ -537,11 +564,13 @@ void auth_store_apply(struct statemachine *sm, const struct record *entry,
     case COMMAND_EDIT_AUTH:
         result->err = apply_edit(sm, command->subject, result->results);
         break;
-    default: /* COMMAND_TIME: the entry's time is enough */
+    /* A COMMAND_TIME only carries a time stamp, which auth_store_applied takes from the entry. */
+    default:
         return;
     }
     result->n = result->err == OK;
-    /* Most of these commands look at each token, and the deletion of a role may rewrite each. */
+    /* Subtract the command's cost from the time budget.  Most of these commands look at every
+     * token, and deleting a role may rewrite the row of every token. */
     uint64_t changed_rows = sm->identities->changes - changes_before;
     work_spend(work, sm->identities->n_tokens + WORK_RECORD * changed_rows +
                          command->subject.size / WORK_BUFFER_BYTES);
@@ -574,7 +603,8 @@ bool statemachine_identify(const struct statemachine *sm, const struct credentia
         valid = token != NULL && (token->token.certificate || token->token.generation != 0);
     } else {
         token = token_by_id(all, credential->id);
-        /* Compare even for an unknown token, so that timing reveals nothing. */
+        /* Compare the secrets even if the token is unknown, so that the response time does not
+         * reveal which token ids exist. */
         bool same =
             auth_same_digest((token != NULL ? token : &no_token)->token.digest, credential->digest);
         valid = (same || credential->is_confirmed) && token != NULL &&
@@ -622,7 +652,9 @@ static bool may_access(const struct auth_rights *rights, enum auth_access access
 
 static bool may_op(const struct auth_rights *rights, const struct kv_op *op)
 {
-    bool writes = kv_op_writes(op) || op->type == KV_REVERT; /* a preview foresees the refusal */
+    /* Even a dry run of a revert needs write access, so that the preview is refused whenever the
+     * real revert would be. */
+    bool writes = kv_op_writes(op) || op->type == KV_REVERT;
     if (op->type == KV_SKIP)
         return true;
     if (op->type == KV_POP && op->to.size > 0 &&
@@ -635,7 +667,9 @@ static bool may_op(const struct auth_rights *rights, const struct kv_op *op)
     return may_access(rights, writes ? ACCESS_WRITE : ACCESS_READ, op);
 }
 
-/* Checks the comparisons and both branches: the branch taken reveals what the keys hold. */
+/* Checks the permissions for every operation of a transaction, including its conditions and both of
+ * its branches.  If only the branch that runs were checked, success or refusal would reveal the
+ * outcome of the conditions. */
 static enum err authorize_program(const struct auth_rights *rights, const struct command *command,
                                   uint32_t *failed_op)
 {
@@ -714,7 +748,7 @@ void auth_list_clear(struct auth_list *list)
     list->n_roles = list->n_tokens = 0;
 }
 
-/* ---- load and free */
+/* ---- loading and freeing */
 
 static enum err load_one(void *arg, struct slice key, struct slice value)
 {

@@ -1,14 +1,16 @@
-/* lease_store.c - leases, and which keys are bound to them.
+/* lease_store.c - stores the leases, and which keys are bound to each of them.
  *
- *     TABLE_LEASES        <id>         time to live, owner, grant, number of keys, last renewal
- *                         0            the lease clock
- *     TABLE_LEASE_KEYS    <id><key>    nothing: this key is bound to it
+ *     table              key          value
+ *     TABLE_LEASES       <id>         time to live, owner, grant, number of keys, last renewal
+ *     TABLE_LEASES       0            the lease clock (statemachine_lease_clock)
+ *     TABLE_LEASE_KEYS   <id><key>    empty; the row says that the key is bound to the lease
  *
- * The leases are also kept in memory; their keys are not, so there may be any number.  A key's own
- * row names its lease, too.
+ * All leases are also kept in memory.  Their keys are not, so a lease may have any number of keys.
+ * A key's own row in TABLE_KEYS names its lease too.
  *
- * A *single* lease is made for one key with a time to live.  When the key leaves it, it is unused.
- * It is dropped only after the entry, because a rollback would need it again. */
+ * A put with a time to live creates a *single* lease, for that key alone.  When the key is deleted
+ * or gets another lease, the single lease is *unused*.  It is removed only after the whole log
+ * entry is applied, because a rollback would need it again. */
 #include "../mvcc/mvcc.h"
 #include "../mvcc/rows.h"
 #include "../mvcc/tables.h"
@@ -35,7 +37,9 @@
 #include <string.h>
 
 struct stored_lease {
-    struct lease lease; /* first: a lease that was passed on is its entry */
+    /* This must be the first member, because statemachine_lease_due casts a pointer to it back to
+     * this struct. */
+    struct lease lease;
     RB_ENTRY(stored_lease) by_id, by_due, by_renewal, unused;
 };
 RB_HEAD(leases_by_id, stored_lease);
@@ -46,7 +50,9 @@ RB_HEAD(unused_leases, stored_lease);
 struct leases {
     struct leases_by_id all;
     struct leases_by_due due;
-    struct leases_by_renewal by_renewal; /* by renewal: the timed ones first, the new ones last */
+    /* Sorted by lease.renewal, so leases with LEASE_TIMED come first, then those with a Raft term,
+     * and last those with LEASE_NEW. */
+    struct leases_by_renewal by_renewal;
     struct unused_leases unused;
     uint64_t clock_ms;
     uint32_t n, n_new;
@@ -54,6 +60,8 @@ struct leases {
     uint64_t n_keys;
 };
 
+/* One COMMAND_LEASE_TIME updates at most this many leases, so that applying it takes little
+ * time. */
 enum { TIMED_PER_ENTRY = 4096 };
 
 static int compare_ids(const struct stored_lease *a, const struct stored_lease *b)
@@ -69,7 +77,8 @@ static int compare_due(const struct stored_lease *a, const struct stored_lease *
     return order != 0 ? order : compare_ids(a, b);
 }
 
-/* Among the timed leases, and among the new ones, the shortest comes first. */
+/* Orders leases by their `renewal`.  Among those with LEASE_TIMED, and among those with LEASE_NEW,
+ * the shortest time to live comes first, so that shortest_ttl_ms finds it with one search. */
 static int compare_renewals(const struct stored_lease *a, const struct stored_lease *b)
 {
     uint64_t one = a->lease.renewal, other = b->lease.renewal;
@@ -80,7 +89,8 @@ static int compare_renewals(const struct stored_lease *a, const struct stored_le
     return one != other ? (one > other) - (one < other) : compare_ids(a, b);
 }
 
-#define OWN static __attribute__((unused)) /* see write_buffer.c */
+/* These attributes replace RB_GENERATE_STATIC, which does not compile with libbsd on Linux. */
+#define OWN static __attribute__((unused))
 RB_GENERATE_INTERNAL(leases_by_id, stored_lease, by_id, compare_ids, OWN)
 RB_GENERATE_INTERNAL(leases_by_due, stored_lease, by_due, compare_due, OWN)
 RB_GENERATE_INTERNAL(leases_by_renewal, stored_lease, by_renewal, compare_renewals, OWN)
@@ -88,7 +98,8 @@ RB_GENERATE_INTERNAL(unused_leases, stored_lease, unused, compare_ids, OWN)
 
 /* ---- rows */
 
-/* `out` has LEASE_ID_SIZE + key.size bytes. */
+/* Builds the key of a row in `out`, from a lease's id followed by `key`.  `out` must have room for
+ * LEASE_ID_SIZE + key.size bytes. */
 static struct slice row_key(uint64_t id, struct slice key, unsigned char *out)
 {
     big_endian_put(out, id, LEASE_ID_SIZE);
@@ -127,7 +138,8 @@ static bool decode(struct slice key, struct slice row, struct lease *out)
            out->info.ttl_ms <= LEASE_TTL_MAX_MS;
 }
 
-/* Either may be NULL. */
+/* Replaces a lease's row in TABLE_LEASES.  `before` is NULL for a new lease, and `after` is NULL to
+ * delete the row. */
 static void save(struct statemachine *sm, const struct lease *before, const struct lease *after)
 {
     unsigned char key[LEASE_ID_SIZE], old[LEASE_ROW_SIZE], row[LEASE_ROW_SIZE];
@@ -136,7 +148,7 @@ static void save(struct statemachine *sm, const struct lease *before, const stru
                    encode(after, row));
 }
 
-/* ---- in memory */
+/* ---- the leases in memory */
 
 static struct stored_lease *find(const struct statemachine *sm, uint64_t id)
 {
@@ -149,7 +161,7 @@ static bool is_unused(const struct stored_lease *stored)
     return stored->lease.info.single && stored->lease.n_keys == 0;
 }
 
-/* The lease must not exist yet. */
+/* Adds a copy of `lease` to the indexes in memory.  No lease with its id may be there yet. */
 static void keep(struct leases *leases, const struct lease *lease)
 {
     struct stored_lease *stored = memory_new(sizeof *stored);
@@ -179,9 +191,10 @@ static void forget(struct leases *leases, struct stored_lease *stored)
     free(stored);
 }
 
-/* ---- with their rows */
+/* ---- changing a lease both in memory and in its table */
 
-/* ERR_TOO_LARGE: there are too many. */
+/* Creates a lease that the current log entry grants.  Returns ERR_TOO_LARGE if its owner has used
+ * up its share of LEASES_MAX. */
 static enum err create(struct statemachine *sm, const struct lease_info *info)
 {
     struct lease lease = { .info = *info, .renewal = LEASE_NEW };
@@ -202,7 +215,8 @@ void leases_drop(struct statemachine *sm, uint64_t id)
     forget(sm->leases, stored);
 }
 
-/* Keeps only its keys. */
+/* Creates the lease info->id, or overwrites it if it exists.  An existing lease keeps the keys that
+ * are bound to it, and nothing else. */
 static void replace(struct statemachine *sm, const struct lease_info *info, uint64_t renewal)
 {
     struct stored_lease *old = find(sm, info->id);
@@ -215,20 +229,22 @@ static void replace(struct statemachine *sm, const struct lease_info *info, uint
     keep(sm->leases, &lease);
 }
 
-/* For a lease whose grant is not known. */
+/* Creates or overwrites lease `id` when its real time to live is unknown, as during an import or a
+ * restore.  The lease is marked as `single`, so it is removed with its last key. */
 static void set_placeholder(struct statemachine *sm, uint64_t id, raft_term term)
 {
     const struct lease_info info = { .id = id, .ttl_ms = LEASE_TTL_UNKNOWN_MS, .single = true };
     replace(sm, &info, term);
 }
 
-/* Adds the key to the lease (1), or removes it (-1). */
+/* Binds `key` to lease `id` if `change` is 1, or unbinds it if `change` is -1. */
 static void bind_key(struct statemachine *sm, uint64_t id, struct slice key, int change)
 {
     unsigned char buf[LEASE_ID_SIZE + KEY_SIZE_MAX];
     const struct slice empty = slice_of("", 0);
     struct stored_lease *stored = find(sm, id);
-    if (stored == NULL) /* only in a state that was tampered with */
+    /* A key can name a lease that does not exist only if the stored state was tampered with. */
+    if (stored == NULL)
         return;
     const struct lease before = stored->lease;
     if (is_unused(stored))
@@ -244,20 +260,25 @@ static void bind_key(struct statemachine *sm, uint64_t id, struct slice key, int
 
 /* ---- permissions */
 
-/* Writes the lease's first key at or after *key to `buf`.  The size is 0 if none is left. */
+/* Finds the first key of lease `id` that is at or after *key.  Copies it to `buf`, and makes *key
+ * point there.  Sets key->size to 0 if the lease has no such key. */
 static enum err seek_key(struct statemachine *sm, uint64_t id, struct slice *key,
                          unsigned char buf[KEY_SIZE_MAX + 1], uint64_t *work)
 {
     unsigned char lower[LEASE_ID_SIZE + KEY_SIZE_MAX + 1], upper[LEASE_ID_SIZE];
     struct walk_range range = { .lower = row_key(id, *key, lower), .keys_only = true };
     struct walk walk;
-    if (key->size > KEY_SIZE_MAX) { /* what follows a key of the largest size */
+    /* *key is a key of the maximum size with one byte appended, which stands for "just after that
+     * key".  That is too long for a search, so start after the key without the extra byte. */
+    if (key->size > KEY_SIZE_MAX) {
         range.after = slice_of(lower, LEASE_ID_SIZE + KEY_SIZE_MAX);
         range.lower = slice_of(lower, LEASE_ID_SIZE);
     }
     range.upper = slice_prefix_end(slice_of(lower, LEASE_ID_SIZE), upper);
     enum err err = walk_open(&walk, &sm->mvcc.tables, TABLE_LEASE_KEYS, &range);
-    uint64_t unlimited = UINT64_MAX; /* a check of permissions cannot pause */
+    /* A check of permissions cannot pause, so the scan gets an unlimited time budget.  What it uses
+     * is subtracted from `*work` afterwards. */
+    uint64_t unlimited = UINT64_MAX;
     if (err == OK)
         err = mvcc_pass_tombstones(&sm->mvcc, &walk, &unlimited);
     work_spend(work, UINT64_MAX - unlimited);
@@ -273,7 +294,9 @@ static enum err seek_key(struct statemachine *sm, uint64_t id, struct slice *key
     return err;
 }
 
-/* Skips all keys that adjacent permissions cover, so the cost does not grow with their number. */
+/* After finding one permitted key, the loop jumps to the end of the contiguous range that the token
+ * may access, and looks for the lease's next key from there.  So the cost depends on the number of
+ * the token's permissions, and not on the number of keys. */
 enum err leases_authorize(struct statemachine *sm, uint64_t id, uint64_t token,
                           enum auth_access access, uint64_t *work, int64_t *read_left)
 {
@@ -297,7 +320,7 @@ enum err leases_authorize(struct statemachine *sm, uint64_t id, uint64_t token,
     return OK;
 }
 
-/* ---- for programs */
+/* ---- functions for transactions */
 
 enum err leases_prepare(struct statemachine *sm, const struct kv_op *op, uint64_t as,
                         uint64_t *work, int64_t *read_left)
@@ -308,7 +331,9 @@ enum err leases_prepare(struct statemachine *sm, const struct kv_op *op, uint64_
         return usable ? leases_authorize(sm, op->lease, as, ACCESS_WRITE, work, read_left)
                       : ERR_NO_LEASE;
     }
-    if (stored != NULL) /* only a repeated entry can have this id */
+    /* A put with a time to live carries a new random lease id.  The id can exist already only if
+     * the same command is in the log twice. */
+    if (stored != NULL)
         return ERR_BAD_REQUEST;
     return create(sm, &(struct lease_info){
                           .id = op->lease, .ttl_ms = op->ttl_ms, .owner = as, .single = true });
@@ -322,7 +347,8 @@ void leases_move(struct statemachine *sm, struct slice key, uint64_t from, uint6
         bind_key(sm, to, key, 1);
 }
 
-/* A key enters a single lease only by the change that creates it. */
+/* A lease for a single key is created by the same put that binds the key to it.  So if the rollback
+ * of a put leaves such a lease without keys, the lease must be removed too. */
 void leases_undo_move(void *arg, struct slice key, uint64_t had, uint64_t has)
 {
     struct statemachine *sm = arg;
@@ -332,7 +358,8 @@ void leases_undo_move(void *arg, struct slice key, uint64_t had, uint64_t has)
         leases_drop(sm, had);
 }
 
-/* The lease returns as a single-key lease: it ends with its last key, and accepts no new keys. */
+/* A lease that has ended is created again as a placeholder, because its time to live is no longer
+ * known.  The placeholder accepts no new keys, and is removed with its last key. */
 void leases_undo_past_move(void *arg, struct slice key, uint64_t had, uint64_t has)
 {
     struct statemachine *sm = arg;
@@ -341,7 +368,8 @@ void leases_undo_past_move(void *arg, struct slice key, uint64_t had, uint64_t h
     leases_undo_move(sm, key, had, has);
 }
 
-/* A touch is a new grant, so an expiry that was proposed before it no longer matches. */
+/* A touch counts as a new grant of the key's lease.  A command that expires a lease names the
+ * grant, so an expiry that the leader proposed before the touch will fail. */
 void leases_touch(struct statemachine *sm, const struct command *command,
                   const struct command_result *result)
 {
@@ -357,7 +385,9 @@ void leases_touch(struct statemachine *sm, const struct command *command,
 
 void leases_applied(struct statemachine *sm, uint64_t *work)
 {
-    uint32_t max = version_rules(statemachine_version(sm))->steps_max - 1; /* as in a batch */
+    /* Remove at most as many leases as one batch can have operations, which bounds the time for one
+     * entry.  Any further unused leases are removed after the following entries. */
+    uint32_t max = version_rules(statemachine_version(sm))->steps_max - 1;
     for (uint32_t i = 0; i < max && !RB_EMPTY(&sm->leases->unused); i++) {
         leases_drop(sm, RB_MIN(unused_leases, &sm->leases->unused)->lease.info.id);
         work_spend(work, WORK_RECORD);
@@ -473,7 +503,7 @@ void leases_reset_imported(struct statemachine *sm)
             set_placeholder(sm, stored->lease.info.id, sm->term);
 }
 
-/* ---- the lease clock */
+/* ---- the lease clock, which measures how long leases have gone without a keepalive */
 
 static void set_renewal(struct statemachine *sm, struct stored_lease *stored, uint64_t renewal,
                         uint64_t silent_since_ms)
@@ -505,14 +535,16 @@ void leases_forget_silence(struct statemachine *sm)
     }
 }
 
-/* The first with at least this `renewal`, or NULL. */
+/* Returns the first lease in the order of `renewal` whose value is at least the given one, or
+ * NULL. */
 static struct stored_lease *first_renewed(const struct statemachine *sm, uint64_t renewal)
 {
     struct stored_lease probe = { .lease.renewal = renewal };
     return RB_NFIND(leases_by_renewal, &sm->leases->by_renewal, &probe);
 }
 
-/* One that was last renewed before this term, and is not timed yet; or NULL. */
+/* Returns a lease whose last keepalive was in a term before `term`, and whose time without a
+ * keepalive is not being measured yet (LEASE_TIMED).  Returns NULL if there is none. */
 static struct stored_lease *first_untimed(const struct statemachine *sm, raft_term term)
 {
     struct stored_lease *stored = first_renewed(sm, LEASE_TIMED + 1);
@@ -525,7 +557,10 @@ static struct slice clock_row(uint64_t clock_ms, unsigned char out[8])
     return clock_ms != 0 ? slice_of(out, 8) : NO_ROW;
 }
 
-/* An inherited lease was silent during the whole period, a new one only from its end on. */
+/* The command reports a period of command->elapsed_ms in which the current leader was in office.  A
+ * lease that was last renewed in an earlier term had no keepalive in that whole period, so its
+ * silence counts from the period's start.  A new lease may have been granted at any time during the
+ * period, so its silence counts only from the period's end. */
 void leases_advance_clock(struct statemachine *sm, const struct command *command, uint64_t *work)
 {
     unsigned char key[LEASE_ID_SIZE], old[8], row[8];
@@ -564,9 +599,10 @@ uint64_t statemachine_silent_ttl_ms(const struct statemachine *sm, raft_term ter
     return min_u64(shortest_ttl_ms(sm, LEASE_TIMED), shortest_ttl_ms(sm, LEASE_NEW));
 }
 
-/* ---- for the node */
+/* ---- queries for the node */
 
-/* Once reads show that its keys are gone, a lease must not be renewed. */
+/* A lease that is ending is reported as absent as soon as reads show its keys as deleted, although
+ * it is still stored.  Otherwise a keepalive could succeed for a lease whose keys are gone. */
 struct lease *statemachine_lease(const struct statemachine *sm, uint64_t id)
 {
     struct stored_lease *stored = find(sm, id);
@@ -617,7 +653,7 @@ void statemachine_lease_due(struct statemachine *sm, struct lease *lease, raft_t
     RB_INSERT(leases_by_due, &sm->leases->due, stored);
 }
 
-/* ---- load and free */
+/* ---- loading and freeing */
 
 static enum err load_one(void *arg, struct slice key, struct slice row)
 {

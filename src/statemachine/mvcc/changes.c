@@ -1,5 +1,8 @@
-/* changes.c - reads changes in the order in which they were made.  This is all that a watch is: a
- * position in TABLE_REVISIONS. */
+/* changes.c - reads the changes of a range of keys in the order in which they were made, for
+ * watches.
+ *
+ * TABLE_REVISIONS is sorted by revision.  So a watch needs no queue of events: it only remembers
+ * its position in that table, and scans forward from there. */
 #include "mvcc.h"
 #include "rows.h"
 #include "tables.h"
@@ -11,7 +14,8 @@
 #include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
 
-/* Adds the size of the previous version, if it reads that, to *examined. */
+/* Appends the change `row` to `out`.  If the query asks for the version that the change replaced,
+ * also reads that version, and adds its size to *examined. */
 static enum err add_change(struct mvcc *mvcc, const struct changes_query *query,
                            const struct change_row *row, struct kv_page *out, uint64_t *examined,
                            uint64_t *work)
@@ -40,7 +44,9 @@ static enum err add_change(struct mvcc *mvcc, const struct changes_query *query,
 static enum err read_walked(struct mvcc *mvcc, struct walk *walk, const struct changes_query *query,
                             struct kv_position *at, struct kv_page *out, uint64_t *work)
 {
-    uint64_t revision = 0, examined = 0; /* bytes of that revision */
+    /* `examined` counts the bytes that were read of `revision`, the revision of the previous
+     * row. */
+    uint64_t revision = 0, examined = 0;
     uint64_t next_offset = 0;
     uint64_t work_kept = query->work_max > 0 ? excess(*work, query->work_max) : 0;
     struct pattern buf;
@@ -51,7 +57,9 @@ static enum err read_walked(struct mvcc *mvcc, struct walk *walk, const struct c
         if (!change_row_decode(walk->key, walk->row, &row))
             return ERR_CORRUPT;
         if (revision > mvcc->horizon && row.offset != next_offset)
-            return ERR_CORRUPT; /* a row is missing, and the sweep has not been here */
+            /* A gap in the offsets means that a change is missing.  Compaction has deleted nothing
+             * after mvcc->horizon, so the store is damaged. */
+            return ERR_CORRUPT;
         next_offset = row.offset + change_row_weight(&row);
         bool has_enough =
             row.at.revision == revision
@@ -64,7 +72,10 @@ static enum err read_walked(struct mvcc *mvcc, struct walk *walk, const struct c
         if (row.at.revision != revision)
             examined = 0;
         revision = row.at.revision;
-        uint64_t steps = 0; /* they count as bytes, so that a turn inside a revision stays short */
+        /* Each step of matching the pattern counts as one examined byte.  So the limit
+         * query->revision_bytes_max also bounds the time that a costly pattern takes in one
+         * call. */
+        uint64_t steps = 0;
         bool is_wanted = kv_range_contains(query->lower, query->upper, row.key) &&
                          (pattern == NULL || pattern_matches(pattern, row.key, &steps));
         examined += change_row_weight(&row) + steps;

@@ -1,12 +1,24 @@
-/* compaction.c - the compaction revision, and the sweep that deletes what it has made unreadable.
+/* compaction.c - moves the compaction revision, and deletes the versions that this makes
+ * unreadable.
  *
- * A sweep to revision C reads the changes up to C.  Each of them has replaced the key's previous
- * change, which therefore goes; so does a tombstone itself.  All changes *of* C stay, because a
- * watch may start there.  That is why the next sweep begins with C again.
+ * That deletion is the *sweep*, and the revision C up to which it deletes is the *horizon*.  The
+ * sweep reads the changes up to C in order.  Each of them makes the previous version of its key
+ * obsolete, and a delete is obsolete itself.  With C = 5:
  *
- * Previous changes lie all over the table, so they are queued and deleted in the order of their
- * positions: then a page is rewritten once, not by every flush.  That order also deletes a change
- * only after the one that it links to.  So after a crash a sweep simply starts over. */
+ *     (2,0) a=1          deleted, because (4,0) replaced it
+ *     (2,1) b=1          deleted, because (3,0) replaced it
+ *     (3,0) b deleted    deleted, because no read can see b any more
+ *     (4,0) a=2          deleted, because (5,0) replaced it
+ *     (4,1) c=1          kept as the version of c at revision 5
+ *     (5,0) a=3          kept
+ *
+ * All changes of revision C itself are kept, even deletes, because a watch may start at C.  So the
+ * next sweep begins with C again.
+ *
+ * The obsolete rows lie all over the table.  They are queued and deleted in the order of their
+ * positions, so that each LMDB page is rewritten once, and not by every flush.  In that order, a
+ * change is also deleted only after the older change that it links to.  So a sweep that a crash has
+ * interrupted can simply start over. */
 #include "mvcc.h"
 #include "rows.h"
 #include "tables.h"
@@ -23,11 +35,17 @@
 #include <stdlib.h>
 
 enum {
-    WORK_SWEEP = WORK_ROW_MIN,    /* to queue one change, or to delete one */
-    SWEEP_QUEUE_MAX = 256 * 1024, /* 4 MiB; beyond that, the oldest are deleted early */
+    /* The cost in processor time of queueing one obsolete change, or of deleting one. */
+    WORK_SWEEP = WORK_ROW_MIN,
+    /* The queue of obsolete changes holds at most this many, which take 4 MiB.  When it is full,
+     * the oldest are deleted before the scan continues. */
+    SWEEP_QUEUE_MAX = 256 * 1024,
 };
 
-/* ---- the queue: a binary min-heap.  Unlike sorting, it spreads the work evenly over the sweep. */
+/* ---- the queue of obsolete changes
+ *
+ * It is a binary min-heap.  Sorting an array instead would block the event loop in one long
+ * step. */
 
 static bool is_older(const struct obsolete_change *a, const struct obsolete_change *b)
 {
@@ -67,9 +85,10 @@ static void sweep_queue_clear(struct sweep_queue *queue)
     *queue = (struct sweep_queue){ 0 };
 }
 
-/* ---- compacting */
+/* ---- moving the compaction revision */
 
-/* The first change between two positions, in this direction.  ERR_NOT_FOUND. */
+/* Reads the first change from position `from` up to, but not including, `to`.  If `backward` is
+ * set, reads the last one instead.  Returns ERR_NOT_FOUND if there is no change in between. */
 static enum err read_first(struct mvcc *mvcc, struct kv_position from, struct kv_position to,
                            bool backward, struct change_row *out)
 {
@@ -91,12 +110,14 @@ static enum err read_first(struct mvcc *mvcc, struct kv_position from, struct kv
     return err;
 }
 
-/* The first change of this revision or a later one.  ERR_NOT_FOUND. */
+/* Reads the first change in `revision` or any later revision.  Returns ERR_NOT_FOUND if there is
+ * none. */
 static enum err first_change_from(struct mvcc *mvcc, uint64_t revision, struct change_row *out)
 {
     return read_first(mvcc, (struct kv_position){ revision, 0 }, mvcc_end(mvcc), false, out);
 }
 
+/* Sets *offset to the total size of all changes up to and including `revision`. */
 static enum err offset_after(struct mvcc *mvcc, uint64_t revision, uint64_t *offset)
 {
     struct change_row change;
@@ -147,6 +168,8 @@ enum err mvcc_latest_change(struct mvcc *mvcc, struct change_row *out)
                       true, out);
 }
 
+/* Decides whether the history may be compacted at `revision`.  It may if at least `bytes` of later
+ * changes remain, or if the revision was made before `time_ms`. */
 static enum err is_expendable(struct mvcc *mvcc, uint64_t revision, uint64_t bytes,
                               uint64_t time_ms, bool *expendable)
 {
@@ -166,7 +189,8 @@ enum err mvcc_find_compaction(struct mvcc *mvcc, uint64_t bytes, uint64_t time_m
 {
     uint64_t low = mvcc->compacted > 0 ? mvcc->compacted + 1 : 2, high = mvcc->revision + 1;
     *revision = mvcc->compacted;
-    /* The oldest revision usually has to stay, so it is tried first. */
+    /* This binary search tries the oldest candidate first, instead of the middle one.  Usually even
+     * that revision must be kept, which ends the search after one step. */
     for (uint64_t middle = low; low < high; middle = low + (high - low) / 2) {
         bool expendable;
         size_t mark = tables_mark(&mvcc->tables);
@@ -184,7 +208,7 @@ enum err mvcc_find_compaction(struct mvcc *mvcc, uint64_t bytes, uint64_t time_m
     return OK;
 }
 
-/* ---- sweeping */
+/* ---- the sweep, which deletes the compacted versions */
 
 void mvcc_begin_sweep(struct mvcc *mvcc, uint64_t revision)
 {
@@ -200,13 +224,16 @@ void mvcc_begin_sweep(struct mvcc *mvcc, uint64_t revision)
 void mvcc_extend_sweep(struct mvcc *mvcc, struct kv_position added)
 {
     ASSERT(added.revision == mvcc->horizon && mvcc->horizon > 0);
-    if (mvcc->swept < mvcc->horizon) /* the sweep under way will get there */
+    /* A sweep (the removal of compacted versions) is still running, and will reach `added`
+     * anyway. */
+    if (mvcc->swept < mvcc->horizon)
         return;
     mvcc->swept--;
     mvcc->sweep_at = added;
 }
 
-/* Unless the key has been created since. */
+/* Removes from TABLE_DELETED the key that the change at `position` deleted.  Leaves the table alone
+ * if the key was created again since, because any row there then belongs to a later delete. */
 static enum err forget_deleted(struct mvcc *mvcc, struct slice position, uint64_t *work)
 {
     struct change_row tombstone;
@@ -217,7 +244,8 @@ static enum err forget_deleted(struct mvcc *mvcc, struct slice position, uint64_
     work_spend(work, WORK_LOOKUP + key_extra_work(tombstone.key) +
                          tombstone.key.size / WORK_BUFFER_BYTES);
     err = tables_get(&mvcc->tables, TABLE_DELETED, tombstone.key, &row);
-    /* Many tombstones in one revision indicate a range delete. */
+    /* A delete that is not the first change of its revision is probably part of a range delete.
+     * Its neighbours in TABLE_DELETED are then removed too, so the flush rewrites fewer pages. */
     mvcc->tables.open.writes_adjacent_keys = tombstone.at.sub > 0;
     if (err == OK && slice_equal(row, position))
         buffer_delete(&mvcc->tables.open, TABLE_DELETED, tombstone.key);
@@ -231,7 +259,8 @@ static enum err delete_oldest(struct mvcc *mvcc, uint64_t *work)
     struct obsolete_change change = sweep_queue_pop(&mvcc->obsolete);
     struct slice position =
         position_encode((struct kv_position){ change.revision, change.sub }, buf);
-    /* The flush reads each page that it frees. */
+    /* The flush has to read each page that it frees.  If the state does not fit into memory, those
+     * reads go to the disk, so a large row costs more of the time budget. */
     uint64_t pages = mvcc->tables.store->exceeds_memory ? (uint64_t)change.size / PAGE_BYTES : 0;
     mvcc_spend(mvcc, work, WORK_SWEEP * (1 + pages));
     enum err err = change.is_tombstone ? forget_deleted(mvcc, position, work) : OK;
@@ -250,7 +279,9 @@ static void queue(struct mvcc *mvcc, struct kv_position at, size_t size, bool is
                                                                 size & INT32_MAX, is_tombstone });
 }
 
-/* Queues what the walk's current change has made obsolete. */
+/* Examines the compacted change that `walk` is on.  Queues for deletion the version that the change
+ * replaced, and the change itself if it is a delete.  Rows of revision mvcc->horizon are kept,
+ * because a watch may start there.  Also deletes the change's row in TABLE_VERSIONS. */
 static enum err sweep_change(struct mvcc *mvcc, const struct walk *walk, uint64_t *work)
 {
     unsigned char buf[VERSION_KEY_MAX];
@@ -259,7 +290,9 @@ static enum err sweep_change(struct mvcc *mvcc, const struct walk *walk, uint64_
         return ERR_CORRUPT;
     work_spend(work, WORK_SWEEP + walk->row.size / WORK_READ_BYTES);
     if (change.replaces && change.previous.revision < mvcc->horizon)
-        queue(mvcc, change.previous, walk->row.size, false); /* versions of a key are similar */
+        /* The size of the replaced version is not known without reading it.  Versions of a key tend
+         * to be similar in size, so use the size of this change as an estimate. */
+        queue(mvcc, change.previous, walk->row.size, false);
     bool goes_itself = change.version == 0 && change.at.revision < mvcc->horizon;
     if (goes_itself)
         queue(mvcc, change.at, walk->row.size, true);

@@ -1,9 +1,11 @@
-/* history.c - the changes of a key or a prefix, newest first.
+/* history.c - reads the past changes of a key or a prefix, newest first.
  *
- * The history is what reads can still see: the changes after the compaction revision, and the
- * versions that were current at it.  So it does not depend on the sweep.  One key's history follows
- * its links.  That of a prefix walks backward over all changes, and ends a page early if few of
- * them match. */
+ * The history consists of the changes after the compaction revision, and the versions that were
+ * current at that revision.  Older rows are left out even if this node has not deleted them yet, so
+ * all nodes give the same answer.
+ *
+ * For one key, the read follows the links from each change to the previous one.  For a prefix, it
+ * scans the changes of all keys backward, and ends a page early if few of them match. */
 #include "mvcc.h"
 #include "rows.h"
 #include "tables.h"
@@ -31,7 +33,7 @@ void history_result_clear(struct history_result *result)
     *result = (struct history_result){ 0 };
 }
 
-/* Completes the page instead, if it is full. */
+/* Appends the change `row` to the page.  If the page is full, marks it as complete instead. */
 static void add_change(struct reading *reading, const struct change_row *row)
 {
     const struct history_query *query = reading->query;
@@ -53,7 +55,7 @@ static void add_change(struct reading *reading, const struct change_row *row)
     result->before = row->at;
 }
 
-/* ---- one key */
+/* ---- the history of one key */
 
 static enum err follow_links(struct reading *reading)
 {
@@ -80,7 +82,7 @@ static enum err follow_links(struct reading *reading)
     return err;
 }
 
-/* ---- a prefix */
+/* ---- the history of a prefix */
 
 static enum err visit(struct reading *reading, const struct walk *walk)
 {
@@ -96,7 +98,9 @@ static enum err visit(struct reading *reading, const struct walk *walk)
     if (row.at.revision <= mvcc->compacted) {
         enum err err =
             mvcc_find(mvcc, kv_view_at(mvcc->compacted), row.key, &current, reading->work);
-        /* An import also leaves obsolete rows after the current version. */
+        /* Of the compacted changes, show only the version that was current at the compaction
+         * revision. Compare the exact position, because an import from etcd can leave obsolete rows
+         * at later positions than the current version. */
         if (err != OK || row.at.revision != current.row.at.revision ||
             row.at.sub != current.row.at.sub)
             return err == ERR_KEY_NOT_FOUND ? OK : err;

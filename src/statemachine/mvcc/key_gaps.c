@@ -1,11 +1,13 @@
-/* key_gaps.c - keeps the gaps in a red-black tree, sorted by their beginnings.  They never overlap,
- * so only the last gap that begins at or before a key can contain that key. */
+/* key_gaps.c - keeps the gaps (ranges of keys without a row) in a red-black tree, sorted by their
+ * starts.  Gaps never overlap, so only the last gap that starts at or before a key can contain
+ * it. */
 #include "key_gaps.h"
 
 #include <stdlib.h>
 
 struct key_gap {
-    struct slice after; /* points into `after_bytes`, except in the probe of a search */
+    /* The key after which the empty range starts.  It points into `after_bytes`. */
+    struct slice after;
     struct blob *after_bytes, *end;
     RB_ENTRY(key_gap) link;
 };
@@ -15,10 +17,11 @@ static int compare_gaps(const struct key_gap *a, const struct key_gap *b)
     return slice_compare(a->after, b->after);
 }
 
-/* RB_GENERATE_STATIC relies on a name that libbsd's header leaves undefined on Linux. */
+/* RB_GENERATE_STATIC does not compile with libbsd on Linux, so this line spells out what it
+ * does. */
 RB_GENERATE_INTERNAL(key_gaps, key_gap, link, compare_gaps, static __attribute__((unused)))
 
-/* Takes both references. */
+/* Adds a gap between two keys.  The gap takes over the caller's references to `after` and `end`. */
 static struct key_gap *insert_gap(struct key_gaps *gaps, struct blob *after, struct blob *end)
 {
     struct key_gap *gap = memory_new(sizeof *gap);
@@ -35,7 +38,7 @@ static void remove_gap(struct key_gaps *gaps, struct key_gap *gap)
     free(gap);
 }
 
-/* The gap that begins at `key` or contains it, or NULL. */
+/* Returns the gap that starts at `key` or contains it, or NULL if there is none. */
 static struct key_gap *find_gap(struct key_gaps *gaps, struct slice key)
 {
     struct key_gap *last = NULL;

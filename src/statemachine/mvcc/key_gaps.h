@@ -1,11 +1,11 @@
-/* key_gaps.h - ranges of one table that are known to have no row.
+/* key_gaps.h - remembers ranges of a table that contain no row, so that scans can jump over them.
  *
- * A delete stays in the write buffer as a tombstone until the next flush, and a walk has to step
- * over each tombstone.  After 1,000 pops from a queue, each further pop would take 1,000 steps.  So
- * the first walk over a long run of tombstones records it as a *gap*, and later walks jump to the
- * gap's end:
+ * A deleted key stays in the write buffer as a tombstone until the next flush, and a scan has to
+ * step over each tombstone.  After 1,000 pops from a queue, each further pop would take 1,000
+ * steps.  So the first scan over a long run of tombstones records the run as a *gap*, and later
+ * scans jump to the gap's end:
  *
- *     the table     a  (b) (c) (d) (e)  f           parentheses: tombstones
+ *     the table     a  (b) (c) (d) (e)  f           parentheses mark tombstones
  *     the gaps          b ------------- f           no row lies strictly between b and f
  *     after put d       b ----- d ----- f
  *
@@ -18,13 +18,16 @@
 #include <bsd/sys/tree.h>
 
 struct key_gap;
-RB_HEAD(key_gaps, key_gap); /* zeros: there are none */
+RB_HEAD(key_gaps, key_gap); /* A zeroed struct key_gaps is a valid empty set. */
 
-/* Records that no row lies strictly between these keys.  Gaps that overlap are merged. */
+/* Records that no row lies strictly between the keys `after` and `end`.  Merges overlapping
+ * gaps. */
 void key_gaps_add(struct key_gaps *gaps, struct slice after, struct slice end);
-/* Must be called when a row with this key is created. */
+/* Must be called when a row with `key` is created.  If the key lies in a gap (a range recorded as
+ * empty), splits the gap there, so that scans do not jump over the new row. */
 void key_gaps_split(struct key_gaps *gaps, struct slice key);
-/* The end of the gap that begins at or contains `key`, or NULL.  Borrowed until the gaps change. */
+/* If `key` lies in a range that is recorded as empty, or at its start, returns the key at the end
+ * of that range.  Otherwise returns NULL.  The result is valid until `gaps` changes. */
 struct blob *key_gaps_end(struct key_gaps *gaps, struct slice key);
 void key_gaps_clear(struct key_gaps *gaps);
 

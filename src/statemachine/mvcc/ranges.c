@@ -1,9 +1,14 @@
-/* ranges.c - the range engine: the keys of a range in a view, in order, or their number.
+/* ranges.c - lists or counts the keys of a range, as of a position in the history (a *view*).
  *
- * It walks the index of live keys.  Only if a key has been deleted since the view does it merge in
- * the index of deleted keys, so the tombstones of a queue do not lie in front of its first entry.
- * Values are read only for the items that are returned.  It *leaps* over the rest of a folder, and
- * over keys that the reader may not read, by starting a new walk behind them. */
+ * A list scans TABLE_KEYS, the index of the keys that exist now.  For a key that has changed since
+ * the view, it looks up the older version.  If any key was deleted since the view, it also merges
+ * in TABLE_DELETED.  A read of the present never does, so the consumed entries of a queue do not
+ * slow down the search for its first entry.  Values are read only for the items that are returned.
+ *
+ * A list skips two kinds of ranges without scanning them, by starting a new scan behind them.  One
+ * is the keys that the client may not read.  The other is the rest of a *folder*: with the
+ * delimiter "/", the keys "a/1", "a/2" and "b" are listed as "a/" and "b", and "a/2" is never
+ * visited. */
 #include "mvcc.h"
 #include "rows.h"
 #include "tables.h"
@@ -27,9 +32,12 @@ struct listing {
     const struct list_query *query;
     struct list_result *result;
     uint64_t *work;
-    const struct pattern *pattern; /* or NULL */
+    /* The compiled query->match, or NULL if the query has no pattern. */
+    const struct pattern *pattern;
     struct walk live, deleted;
-    bool must_seek; /* the walks are obsolete */
+    /* True after skip_range.  `live` and `deleted` must then be reopened behind the skipped
+     * range. */
+    bool must_seek;
 };
 
 /* ---- queries and results */
@@ -73,7 +81,9 @@ void list_result_set_last(struct list_result *result, struct slice key)
     result->last = last;
 }
 
-/* The cursor is the last item, not the last key passed, which depends on the sweep. */
+/* The next page continues after the last returned item, and not after the last key that the scan
+ * passed.  The scan also passes deleted keys, which nodes remove at different times, so that key
+ * would differ between nodes. */
 void list_result_end_with_more(struct list_result *result)
 {
     struct kv_item item = { 0 };
@@ -83,12 +93,14 @@ void list_result_end_with_more(struct list_result *result)
     result->complete = result->more = true;
 }
 
-/* ---- folders and leaps */
+/* ---- skipping folders and other ranges */
 
-/* Size 0: the key is in no folder. */
+/* Returns the folder that `key` is listed under: the key up to and including the first delimiter
+ * after the query's prefix.  Returns an empty slice if the key has no such delimiter. */
 static struct slice folder_of(const struct listing *listing, struct slice key)
 {
-    /* A search for several bytes may have to compare them at each position of the key. */
+    /* Searching for a delimiter of several bytes may compare them at each position of the key.  So
+     * the search costs one unit of the time budget for this many bytes of the key. */
     enum { SEARCHED_BYTES_PER_UNIT = 4 };
     const struct list_query *query = listing->query;
     struct slice delimiter = query->delimiter;
@@ -102,7 +114,8 @@ static struct slice folder_of(const struct listing *listing, struct slice key)
     return slice_of(bytes, found != NULL ? (size_t)(found - bytes) + delimiter.size : 0);
 }
 
-/* Continues beyond this range of keys. */
+/* Makes the list continue behind the keys from `lower` to `upper`, in the list's direction.  If
+ * that end of the range is unbounded, no key is left and the list is complete. */
 static void skip_range(struct listing *listing, struct slice lower, struct slice upper)
 {
     struct blob *bound = blob_copy(listing->query->descending ? lower : upper);
@@ -118,7 +131,7 @@ static void skip_folder(struct listing *listing, struct slice folder)
     skip_range(listing, folder, slice_prefix_end(folder, buf));
 }
 
-/* ---- one key */
+/* ---- visiting one key */
 
 static bool is_full(const struct listing *listing, size_t item_size)
 {
@@ -129,12 +142,15 @@ static bool is_full(const struct listing *listing, size_t item_size)
            (result->n == query->limit || result->items.size + item_size > bytes_max);
 }
 
-/* At most as many as it has read, so a short list wastes little. */
+/* Asks the store to load the values of the keys after `key` in the background.  Requests at most as
+ * many values as the list has already returned, so that a short list causes few needless reads. */
 static enum err prefetch_values(struct listing *listing, struct slice key)
 {
     const struct list_query *query = listing->query;
     uint64_t n = listing->result->n;
-    if (listing->pattern != NULL || query->delimiter.size > 0) /* it may skip most keys */
+    /* A list with a pattern or a delimiter may skip most keys, so their values would not be
+     * needed. */
+    if (listing->pattern != NULL || query->delimiter.size > 0)
         return OK;
     return mvcc_prefetch_values(listing->mvcc, listing->live.range, key,
                                 query->limit >= n ? MIN(n, query->limit - n) : n, listing->work);
@@ -174,12 +190,14 @@ static enum err add_item(struct listing *listing, struct slice key, struct versi
     enum err err = query->filter(query->arg, key, version, &choice);
     if (err == OK && choice == LIST_ADD)
         return add_to_page(listing, key, version);
-    tables_release(&listing->mvcc->tables, mark); /* the filter may have read the value */
+    /* Free the copy of a large value that the filter may have read. */
+    tables_release(&listing->mvcc->tables, mark);
     listing->result->complete = choice == LIST_STOP;
     return err;
 }
 
-/* A doomed key counts as deleted already. */
+/* Adds `key` to the page if it was put or deleted after the listed revision.  A key that a large
+ * delete in progress has yet to remove counts as deleted already. */
 static enum err add_if_changed(struct listing *listing, struct slice key,
                                const struct index_row *row)
 {
@@ -192,7 +210,8 @@ static enum err add_if_changed(struct listing *listing, struct slice key,
     return changed ? add_item(listing, key, &(struct version){ 0 }) : OK;
 }
 
-/* Adds a key of the view, or its folder. */
+/* Adds or counts a key that exists at the listed revision.  If the query has a delimiter and the
+ * key lies in a folder such as "a/", adds the folder instead, and skips the folder's other keys. */
 static enum err add_entry(struct listing *listing, struct slice key, struct version *version)
 {
     struct slice folder = folder_of(listing, key);
@@ -216,6 +235,8 @@ static bool matches(struct listing *listing, struct slice key)
     return is_match;
 }
 
+/* Adds the current key of `walk` to the result, if the key exists at the listed revision and
+ * matches the query.  `walk` is either listing->live or listing->deleted. */
 static enum err visit(struct listing *listing, const struct walk *walk)
 {
     struct version version = { .value = NO_ROW };
@@ -247,9 +268,11 @@ static enum err visit(struct listing *listing, const struct walk *walk)
     return add_entry(listing, walk->key, &version);
 }
 
-/* ---- the range */
+/* ---- scanning the range */
 
-/* Negative: the next key is in `live`; positive: in `deleted`; 0: in both, once as a tombstone. */
+/* Decides which of the two scans has the next key of the list.  Returns a negative number for
+ * `live`, and a positive number for `deleted`.  Returns 0 if both are at the same key.  In one of
+ * the two tables, that key is then only a tombstone in the write buffer. */
 static int merge_order(const struct listing *listing)
 {
     if (listing->deleted.ended || listing->live.ended)
@@ -258,7 +281,9 @@ static int merge_order(const struct listing *listing)
     return listing->query->descending ? (order < 0) - (order > 0) : order;
 }
 
-/* In a count of the latest revision, every key of the index counts. */
+/* Speeds up a count of the latest revision by advancing over many keys at once.  This is possible
+ * only if every key of TABLE_KEYS counts, so not with a pattern, or while a range is being
+ * deleted. */
 static enum err count_many(struct listing *listing)
 {
     uint64_t n = *listing->work;
@@ -271,7 +296,9 @@ static enum err count_many(struct listing *listing)
     return err;
 }
 
-/* Any key shows that its folder exists, so a live key need not wait behind the deleted ones. */
+/* A list with a delimiter needs only one key to show that a folder such as "a/" exists.  If the
+ * next deleted key and the next live key are in the same folder, try the live key first.  That may
+ * save examining a long run of deleted keys. */
 static enum err try_live_key_first(struct listing *listing)
 {
     struct slice folder = folder_of(listing, listing->deleted.key);
@@ -280,6 +307,8 @@ static enum err try_live_key_first(struct listing *listing)
     return is_in_folder ? visit(listing, &listing->live) : OK;
 }
 
+/* Visits the keys of the scans `live` and `deleted` in the list's order.  Returns when the page is
+ * complete, the time budget is spent, or the scans must be reopened behind a skipped range. */
 static enum err merge(struct listing *listing)
 {
     struct walk *live = &listing->live, *deleted = &listing->deleted;
@@ -319,7 +348,8 @@ static enum err merge(struct listing *listing)
     return OK;
 }
 
-/* Narrows the range to what the next walk covers.  False: nothing is left. */
+/* Narrows `range` to the part that the next scan covers: behind anything that the list has skipped,
+ * and within the next range that the client may read.  Returns false if no keys are left. */
 static bool find_rest(struct listing *listing, unsigned char *buf, struct walk_range *range)
 {
     const struct auth_rights *reader = listing->query->reader;
@@ -334,7 +364,8 @@ static bool find_rest(struct listing *listing, unsigned char *buf, struct walk_r
     return auth_narrow_to_readable(reader, range->backward, buf, &range->lower, &range->upper);
 }
 
-/* Reads up to the next leap, or until the work runs out. */
+/* Opens the scans on the next part of the range, and lists its keys.  Returns when the page is
+ * complete, the time budget is spent, or the list skips ahead and so needs new scans. */
 static enum err walk_rest(struct listing *listing)
 {
     unsigned char bufs[2][KEY_SIZE_MAX + 1];

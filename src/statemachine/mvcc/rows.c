@@ -1,5 +1,7 @@
-/* rows.c - codecs of the multi-version tables.  Numbers in keys are big-endian, so that they sort;
- * the others are little-endian. */
+/* rows.c - encodes and decodes the rows of the tables that hold the keys and their history.
+ *
+ * Positions, and numbers in the keys of rows, are big-endian, so that they sort as bytes.  All
+ * other numbers are little-endian. */
 #include "rows.h"
 
 #include <holdfast/arithmetic.h>
@@ -7,9 +9,13 @@
 #include <holdfast/state_store.h>
 
 enum {
-    INDEX_ROW_MIN = INDEX_ROW_MAX - 8, /* without a lease */
-    CHANGE_HEAD_SIZE = 19,             /* flags, size of the key, time, offset */
-    FLAG_PUT = 1 << 0,                 /* create revision and version follow */
+    /* The row of a key without a lease omits the 8-byte lease id. */
+    INDEX_ROW_MIN = INDEX_ROW_MAX - 8,
+    /* Every change begins with its flags (1 byte), the size of its key (2), its time (8) and its
+     * offset (8). */
+    CHANGE_HEAD_SIZE = 19,
+    /* The change is a put, so its row includes the key's create revision and version. */
+    FLAG_PUT = 1 << 0,
     FLAG_LEASE = 1 << 1,
     FLAG_PREVIOUS = 1 << 2,
     FLAG_REPLACES = 1 << 3,
@@ -50,7 +56,7 @@ bool position_decode(struct slice bytes, struct kv_position *out)
     return true;
 }
 
-/* ---- the index */
+/* ---- rows of TABLE_KEYS */
 
 struct slice index_row_encode(const struct index_row *row, unsigned char out[INDEX_ROW_MAX])
 {
@@ -79,7 +85,7 @@ bool index_row_decode(struct slice bytes, struct index_row *out)
     return has_lease == (out->lease != 0) && out->version > 0 && out->value_size <= VALUE_SIZE_MAX;
 }
 
-/* ---- changes */
+/* ---- rows of TABLE_REVISIONS */
 
 static unsigned flags_of(const struct change_row *change)
 {
@@ -145,12 +151,13 @@ bool change_row_decode(struct slice key, struct slice row, struct change_row *ou
     out->replaces = flags & FLAG_REPLACES;
     out->key = slice_of(at, key_size);
     out->value = slice_of(at + key_size, row.size - value_at);
-    /* A chain that only leads backward cannot loop. */
+    /* `previous` must lie before the change itself, so that following the links of a corrupt store
+     * cannot loop forever. */
     return flags == flags_of(out) && kv_position_before(out->previous, out->at) && key_size > 0 &&
            key_size <= KEY_SIZE_MAX && out->value.size <= VALUE_SIZE_MAX;
 }
 
-/* ---- shortcuts */
+/* ---- rows of TABLE_VERSIONS */
 
 struct slice version_key(struct slice key, struct kv_position at,
                          unsigned char out[VERSION_KEY_MAX])
@@ -166,7 +173,7 @@ bool change_row_is_indexed(const struct change_row *change)
     return recreates || (change->version != 0 && change->version % VERSION_STRIDE == 0);
 }
 
-/* ---- charges */
+/* ---- the most that a change can add to the state's file */
 
 uint64_t delete_charge(size_t key_size)
 {
@@ -186,7 +193,9 @@ static uint64_t put_charge(size_t key_size, size_t value_size, bool creates, boo
                       state_row_charge(TABLE_VERSIONS, 2 + key_size + POSITION_SIZE, 0);
     if (creates)
         charge += state_row_charge(TABLE_KEYS, key_size, INDEX_ROW_MAX) + delete_charge(key_size);
-    if (has_lease) /* which may be a new one, for this key alone */
+    /* Count a row for the lease itself too, because a put with a time to live creates its own
+     * lease. */
+    if (has_lease)
         charge += state_row_charge(TABLE_LEASE_KEYS, LEASE_ID_SIZE + key_size, 0) +
                   state_row_charge(TABLE_LEASES, LEASE_ID_SIZE, LEASE_ROW_SIZE);
     return charge;

@@ -1,6 +1,7 @@
-/* rows.h - the rows of the multi-version tables, to bytes and back
- * (docs/internals/STORAGE_FORMATS.md).  The store adds a checksum to each.  Decoders return false
- * for anything that is not such a row. */
+/* rows.h - encodes and decodes the rows of the tables that hold the keys and their history.
+ *
+ * mvcc.h explains the tables, and docs/internals/STORAGE.md has the byte layouts.  The store adds
+ * its own checksum to each row.  Every decoder returns false if the bytes are malformed. */
 #ifndef STATEMACHINE_MVCC_ROWS_H
 #define STATEMACHINE_MVCC_ROWS_H
 
@@ -8,20 +9,23 @@
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 
-/* ---- positions, in a form that sorts bytewise: the key in TABLE_REVISIONS, and the row in
- * TABLE_DELETED */
+/* ---- positions (revision, number within it), encoded so that they sort as bytes
+ *
+ * A position is the key of a row in TABLE_REVISIONS, and the value of a row in TABLE_DELETED. */
 
 enum { POSITION_SIZE = 12 };
 struct slice position_encode(struct kv_position at, unsigned char out[POSITION_SIZE]);
 bool position_decode(struct slice bytes, struct kv_position *out);
 
-/* ---- TABLE_KEYS: all about a key's latest version except the value itself */
+/* ---- TABLE_KEYS: everything about a key's latest version except its value */
 
 struct index_row {
     struct kv_position at;
     uint64_t create_revision, version, lease;
     uint32_t value_size;
-    uint64_t value_checksum; /* so that the digest covers the value */
+    /* The digest by which nodes compare their states includes this row, but not the value itself.
+     * This checksum makes the digest depend on the value. */
+    uint64_t value_checksum;
 };
 
 enum { INDEX_ROW_MAX = POSITION_SIZE + 36 };
@@ -33,46 +37,68 @@ bool index_row_decode(struct slice bytes, struct index_row *out);
 struct change_row {
     struct kv_position at;
     struct slice key, value;
-    uint64_t create_revision, version, lease; /* all 0: it is a delete, a tombstone */
-    struct kv_position previous; /* the key's change before this; revision 0: none is known */
-    bool replaces;               /* that change is not a tombstone */
-    uint64_t time_ms;            /* of its revision (times.c) */
-    uint64_t offset;             /* change_row_weight of all earlier changes */
+    uint64_t create_revision, version, lease; /* All three are 0 if the change is a delete. */
+    /* The position of the previous change of the same key.  Its revision is 0 if none is known. */
+    struct kv_position previous;
+    /* True if the key existed before this change, so `previous` is a put and not a delete. */
+    bool replaces;
+    uint64_t time_ms; /* The wall-clock time of the change's revision. */
+    /* The total size (change_row_weight) of all earlier changes of all keys.  The difference
+     * between two offsets is the size of the history between them. */
+    uint64_t offset;
 };
 
 size_t change_row_size(const struct change_row *change);
 void change_row_encode(const struct change_row *change, unsigned char *out);
 bool change_row_decode(struct slice key, struct slice row, struct change_row *out);
-/* About the bytes that it takes in the store.  Unlike its size, this is equal on all nodes. */
+/* Returns about how many bytes the change takes in the store.  The result depends only on the key
+ * and the value, so it is equal on all nodes.  change_row_size is not, because a node omits the
+ * link to a previous delete that it has already removed after a compaction. */
 uint64_t change_row_weight(const struct change_row *change);
 
-/* ---- TABLE_VERSIONS: (size of the key, key, position), with an empty row */
+/* ---- TABLE_VERSIONS: shortcuts into the long history of a key
+ *
+ * The key of a row is (size of the user's key, user's key, position of a change).  Its value is
+ * empty. */
 
 enum { VERSION_KEY_MAX = 2 + KEY_SIZE_MAX + POSITION_SIZE };
 struct slice version_key(struct slice key, struct kv_position at,
                          unsigned char out[VERSION_KEY_MAX]);
-/* Whether the change has a row there.  From any change of a key, one that has a row or the key's
- * first one is at most VERSION_STRIDE steps back. */
+/* Every 32nd version of a key has a row in TABLE_VERSIONS, and so has each put that creates a
+ * deleted key again.  A read of an old revision finds the nearest such change by one search, and
+ * then follows at most this many links from one change to the previous one. */
 enum { VERSION_STRIDE = 32 };
+/* Returns true if `change` is one of the changes that have a row in TABLE_VERSIONS. */
 bool change_row_is_indexed(const struct change_row *change);
 
-/* ---- charges: the most that a change adds to the file, over all tables.  They depend only on the
- * change, never on what a node has swept. */
+/* ---- charges
+ *
+ * The *charge* of a change is the most that it can add to the state's file, over all tables.  It
+ * depends only on the change itself, so all nodes compute the same charge. */
 
 enum { LEASE_ID_SIZE = 8, LEASE_ROW_SIZE = 49 };
 
-/* Part of the charge of the put that creates the key. */
+/* Returns the most bytes that deleting a key can add to the state's file.  The put that creates the
+ * key is charged this amount in advance, so that a delete never fails for lack of space. */
 uint64_t delete_charge(size_t key_size);
+/* Returns the most bytes that a put can add to the state's file.  Returns 0 for a delete, which was
+ * paid for when its key was created. */
 uint64_t change_row_charge(const struct change_row *change);
-/* For a put of mvcc_load, in addition: its row is inserted, which leaves pages half empty. */
+/* Returns how many more bytes an imported key (mvcc_load) can add to the state's file than an
+ * ordinary put.  Its row goes into the middle of TABLE_REVISIONS, where page splits leave pages
+ * half empty. */
 uint64_t load_surcharge(size_t key_size, size_t value_size);
-/* A key's bytes for the quota.  `row` is NULL for an absent key. */
+/* Returns how many bytes a key and its value count toward the quota, or 0 if `row` is NULL. */
 uint64_t key_data_bytes(size_t key_size, const struct index_row *row);
 
-struct growth { /* of changes that have not been made yet */
+/* The space that planned changes will need.  `charge` is the most that they can add to the state's
+ * file.  `data_bytes` is the change in the size of the keys and values, which the quota limits. */
+struct growth {
     uint64_t charge;
     int64_t data_bytes;
 };
+/* Adds one put to `growth`.  `before` is the key's current row, or NULL if the put creates the
+ * key. */
 void growth_add_put(struct growth *growth, size_t key_size, const struct index_row *before,
                     size_t value_size, bool has_lease);
 

@@ -1,7 +1,9 @@
-/* tables.c - reads through the two write buffers and the store.
+/* tables.c - reads and writes rows through three layers: the open write buffer, the sealed write
+ * buffer that is being flushed, and the store.
  *
- * A walk positions each of the three at its next key.  The first of those keys is the current one;
- * among equals the newest layer counts, and all of them advance together. */
+ * A walk merges the layers.  It keeps a position in each layer, and the first of those three keys
+ * is the walk's current key.  If several layers have that key, the row comes from the newest layer,
+ * and the next step advances all of them. */
 #include "tables.h"
 
 #include <holdfast/checksum.h>
@@ -121,13 +123,16 @@ static void take_node(struct walk *walk, int i, struct buffer_node *node)
     walk->nodes[i] = node != NULL && !is_beyond(&walk->range, buffer_key(node)) ? node : NULL;
 }
 
-/* Takes what a seek or a step of the store's cursor has returned. */
+/* Records the outcome `err` of moving the store's cursor.  Reaching the end of the table or of the
+ * walk's range is not an error; it only means that the store has no further row for this walk. */
 static enum err take_store(struct walk *walk, enum err err)
 {
     walk->store_has = err == OK && !is_beyond(&walk->range, walk->store_key);
     return err == ERR_NOT_FOUND ? OK : err;
 }
 
+/* Makes the first key among the store and the two write buffers the walk's current key.  The layers
+ * are visited from oldest to newest, so for equal keys the newest row wins. */
 static void choose_current(struct walk *walk)
 {
     walk->sources = walk->store_has ? IN_STORE : 0;
@@ -186,7 +191,9 @@ enum err walk_skip_keys(struct walk *walk, uint64_t *n)
     return err;
 }
 
-/* Where to seek; size 0: at the table's end.  True: that key itself is not part of the walk. */
+/* Sets *start to the key at which a walk over `range` seeks first.  An empty key means the first
+ * row of the table, or the last row for a backward walk.  Returns true if the walk must skip *start
+ * itself. */
 static bool find_start(const struct walk_range *range, struct slice *start)
 {
     struct slice after = range->after;

@@ -1,9 +1,15 @@
-/* tables.h - the state's tables as the state machine sees them: the open write buffer over the
- * sealed one over the store.  Which of the three has a row must never affect a result, because
- * nodes flush at different times.
+/* tables.h - presents the write buffers and the state store as one set of tables.
  *
- * A row that was read is valid until tables_end_read, or until its key is written.  A walk keeps
- * only its current row and the one before. */
+ * A row can be in three layers.  A read takes it from the first layer that has its key:
+ *
+ *     open buffer     changes since the last flush began; all writes go here
+ *     sealed buffer   changes that a flush is writing at the moment
+ *     store           the LMDB file
+ *
+ * No result may depend on which layer has a row, because nodes flush at different times.
+ *
+ * A row that was read is valid until tables_end_read, or until its key is written.  A walk (an
+ * iterator over a range of keys) keeps only its current row and the previous one valid. */
 #ifndef STATEMACHINE_MVCC_TABLES_H
 #define STATEMACHINE_MVCC_TABLES_H
 
@@ -17,40 +23,57 @@
 struct tables {
     struct state_store *store;
     struct write_buffer open, sealed;
-    bool store_reading;   /* the first access begins a read of the store */
-    unsigned batch_depth; /* while there are any, that read is not ended */
-    uint64_t sum;         /* of the checksums of all rows in replicated tables, modulo 2^64 */
-    /* Only for tables whose rows are all created by tables_replace, which splits the gaps. */
+    /* True while a read transaction of the store is open.  The first access to the store opens
+     * it. */
+    bool store_reading;
+    /* The number of statemachine_begin_batch calls that have not ended yet.  While it is above 0,
+     * tables_end_read leaves the store's read transaction open. */
+    unsigned batch_depth;
+    /* The sum, modulo 2^64, of the checksums of all rows in the replicated tables.  It is the main
+     * part of the digest by which nodes compare their states. */
+    uint64_t sum;
+    /* For each table, the ranges of keys that are known to be empty, so that scans can skip them.
+     * Use this only for tables whose rows are all created by tables_replace, which keeps the ranges
+     * correct. */
     struct key_gaps gaps[STATE_TABLES];
 };
 
 #define NO_ROW ((struct slice){ NULL, 0 })
 
-/* OK, ERR_NOT_FOUND, or the store's error. */
+/* Looks up `key` in the write buffers and then in the store.  Returns OK, ERR_NOT_FOUND, or an
+ * error of the store. */
 MUST_CHECK enum err tables_get(struct tables *tables, enum state_table table, struct slice key,
                                struct slice *row);
-/* Must be called before returning to the node: an open read pins pages. */
+/* Ends the store's read transaction, which invalidates the rows read so far.  Call this before
+ * returning to the event loop, because LMDB cannot reuse pages while a reader may need them. */
 void tables_end_read(struct tables *tables);
 
-/* Large rows use memory until they are released.  A loop without a work budget must take a mark,
- * and release the rows read since then.  Open walks keep their rows. */
+/* The store copies each large row that is read to the heap, and keeps the copy until the read
+ * transaction ends.  A loop that reads an unbounded number of rows must free the copies earlier.
+ * It calls tables_mark before reading, and then passes the result to tables_release. */
 static inline size_t tables_mark(const struct tables *tables)
 {
     return tables->store->copies;
 }
 
+/* Frees the copies of large rows that were read since tables_mark returned `mark`.  The rows that
+ * open iterators (struct walk) hold stay valid. */
 static inline void tables_release(struct tables *tables, size_t mark)
 {
     if (tables->store->copies > mark)
         tables->store->ops->release(tables->store, mark);
 }
 
-void tables_forget_gaps(struct tables *tables); /* frees their memory */
+/* Empties the cache tables->gaps of key ranges without rows, and frees its memory. */
+void tables_forget_gaps(struct tables *tables);
 
-/* Replaces a row and keeps `sum`.  `old` is what the key has now; either may be NO_ROW. */
+/* Writes `row` under `key` in a replicated table, and updates the checksum tables->sum.  `old` must
+ * be the key's current row.  Pass NO_ROW as `old` to create the key, or as `row` to delete it. */
 void tables_replace(struct tables *tables, enum state_table table, struct slice key,
                     struct slice old, struct slice row);
-/* Rows of TABLE_META.  Numbers are decimal, ids hexadecimal; anything else is ERR_CORRUPT. */
+/* The next functions write and read the row `name` of TABLE_META.  A number is stored as decimal
+ * text, and an id as hexadecimal text.  A get returns ERR_NOT_FOUND if the row is absent, and
+ * ERR_CORRUPT if it cannot be parsed.  Putting the text NO_ROW deletes the row. */
 void tables_put_number(struct tables *tables, const char *name, uint64_t number);
 void tables_put_id(struct tables *tables, const char *name, uint64_t id);
 MUST_CHECK enum err tables_get_number(struct tables *tables, const char *name, uint64_t *number);
@@ -58,46 +81,64 @@ MUST_CHECK enum err tables_get_id(struct tables *tables, const char *name, uint6
 void tables_put_text(struct tables *tables, const char *name, struct slice text);
 MUST_CHECK enum err tables_get_text(struct tables *tables, const char *name, struct slice *text);
 
-/* ---- walking over a table in order */
+/* ---- walks: iterating over a range of a table, in the order of its keys */
 
 struct walk_range {
-    struct slice lower, upper; /* see kv_range_contains */
-    struct slice after;        /* start after this key, in the walk's direction; size 0: none */
+    /* The range includes `lower` and excludes `upper`.  An empty slice means no bound. */
+    struct slice lower, upper;
+    /* If not empty, the walk starts with the key that follows this one in the walk's direction. */
+    struct slice after;
     bool backward;
-    bool keys_only; /* rows are neither read nor verified */
+    /* If true, the walk returns only keys, and the store neither reads nor verifies their
+     * values. */
+    bool keys_only;
 };
 
+/* An iterator over a range of one table.  It merges the two write buffers and the store. */
 struct walk {
     bool ended;
-    struct slice key, row; /* the current one, unless ended */
-    bool is_tombstone;     /* the key is absent.  The walk stops here so that its user can pause */
+    /* The current key and its row.  They are not valid once `ended` is set. */
+    struct slice key, row;
+    /* True if the current key is marked as deleted in a write buffer, so it has no row.  The walk
+     * stops at such keys too, so that the caller can pause within a long run of them. */
+    bool is_tombstone;
 
-    /* private */
+    /* Only tables.c uses the remaining fields, except that callers may read `table` and `range`. */
     struct tables *tables;
     enum state_table table;
     struct walk_range range;
     const struct state_store_ops *ops;
-    struct buffer_node *nodes[2]; /* the next of each buffer, the open one first; or NULL */
+    /* The walk's position in the open and in the sealed write buffer, or NULL where a buffer has no
+     * further key in the range. */
+    struct buffer_node *nodes[2];
     struct state_cursor *cursor;
-    bool store_has; /* a next row: */
+    /* True if the store's cursor is on a row in the range, which `store_key` and `store_row`
+     * hold. */
+    bool store_has;
     struct slice store_key, store_row;
-    unsigned sources; /* bits: which of these three are at `key` */
+    /* A bit for each layer that is positioned at `key`: bit 0 for the open buffer, bit 1 for the
+     * sealed buffer, and bit 2 for the store. */
+    unsigned sources;
 };
 
-/* The range is borrowed until walk_close, which must be called even after a failure.  Until then,
- * only keys that the walk has passed may be written. */
+/* Positions `walk` at the first key of `range`.  The caller must call walk_close, even after an
+ * error.  Until then, the keys in `range` must stay valid, and only keys that the walk has already
+ * passed may be written. */
 MUST_CHECK enum err walk_open(struct walk *walk, struct tables *tables, enum state_table table,
                               const struct walk_range *range);
 MUST_CHECK enum err walk_next(struct walk *walk);
-/* Moves the walk to `key`, or else to the next key in its direction. */
+/* Moves the walk to `key`.  If the table lacks that key, moves to the next key in the walk's
+ * direction. */
 MUST_CHECK enum err walk_jump(struct walk *walk, struct slice key);
 MUST_CHECK enum err walk_skip_tombstones(struct walk *walk);
-/* Moves a forward walk of keys over at most *n of them, none a tombstone, and says how many.  Much
- * faster than walk_next, but only while the store alone has them. */
+/* Advances a forward walk by at most *n existing keys, and sets *n to the number that it advanced.
+ * This counts keys much faster than walk_next.  It stops before the next key that is in a write
+ * buffer, and so may not advance at all.  The walk must have `keys_only` set. */
 MUST_CHECK enum err walk_skip_keys(struct walk *walk, uint64_t *n);
 void walk_close(struct walk *walk);
 
-/* Calls `fn` for all rows of a table, until it returns an error. */
+/* tables_for_each calls a function of this type for each row of a table, in the order of the keys.
+ * If the function returns an error, tables_for_each stops and returns that error. */
 typedef enum err row_fn(void *arg, struct slice key, struct slice row);
 MUST_CHECK enum err tables_for_each(struct tables *tables, enum state_table table, row_fn *fn,
                                     void *arg);

@@ -1,7 +1,8 @@
-/* times.c - the time of a revision, and the revision at a time.
+/* times.c - finds the wall-clock time of a revision, and the revision that was current at a time.
  *
- * Each change holds the time of its revision.  That is the time stamp of its entry, but never
- * earlier than the revision before it, so a binary search finds a time whatever the clocks did. */
+ * Each change stores the time of its revision.  That is the time stamp of its log entry, or the
+ * time of the previous revision if that is later.  So times never go backward, whatever the
+ * leaders' clocks did, and a binary search over the revisions can find a time. */
 #include "mvcc.h"
 #include "rows.h"
 #include "tables.h"
@@ -11,8 +12,9 @@
 #include <holdfast/kv.h>
 #include <holdfast/when.h>
 
-/* A revision that is compacted sets no floor.  So compacting everything recovers from a leader
- * whose clock was far ahead. */
+/* A new revision is never older than the previous one, unless the previous one is compacted.  That
+ * exception lets an operator recover from a leader whose clock was far ahead: after compacting the
+ * whole history, revisions get correct times again. */
 void mvcc_set_time(struct mvcc *mvcc, uint64_t entry_ms)
 {
     mvcc->time_ms = max_u64(entry_ms, mvcc->revision > mvcc->compacted ? mvcc->revision_ms : 0);
@@ -41,7 +43,9 @@ enum err mvcc_revision_time(struct mvcc *mvcc, uint64_t revision, uint64_t *time
     return err;
 }
 
-/* *found begins as the oldest moment. */
+/* Finds the last revision at or before `time_ms` by binary search.  The caller must set *found to
+ * the oldest readable revision and its time.  Returns ERR_COMPACTED if even that one is too
+ * late. */
 static enum err find_time(struct mvcc *mvcc, uint64_t time_ms, struct moment *found)
 {
     for (uint64_t high = mvcc_readable_revision(mvcc); found->revision < high;) {

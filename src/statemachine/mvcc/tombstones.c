@@ -1,8 +1,9 @@
-/* tombstones.c - moves a walk past the deletes that are not flushed yet.
+/* tombstones.c - moves a scan past tombstones: deleted keys that are still in the write buffer.
  *
- * The limits of a program cannot count tombstones, because their number depends on when each node
- * has flushed.  So passing them must be cheap: each long run is walked once, and is then remembered
- * as a gap (key_gaps.h). */
+ * A transaction may read only a limited amount, but tombstones cannot count toward that limit.
+ * Their number depends on when each node has flushed, and all nodes must get the same result.  So
+ * passing them must be cheap.  A long run of tombstones is scanned once and then remembered as an
+ * empty range, which later scans jump over (key_gaps.h). */
 #include "key_gaps.h"
 #include "mvcc.h"
 #include "tables.h"
@@ -10,10 +11,12 @@
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
 
-/* A shorter run is passed faster by steps than by a search. */
+/* A run of deleted keys is remembered only if passing it cost at least as much time as one search.
+ * Stepping over a shorter run is faster than the search that would jump over it. */
 enum { GAP_WORK_MIN = WORK_LOOKUP };
 
-/* Passes the current tombstone, or the whole gap that it lies in. */
+/* Moves `walk` past the deleted key that it is on.  If that key lies in a range that `gaps` records
+ * as empty, jumps to the end of the range. */
 static enum err pass_one(struct mvcc *mvcc, struct walk *walk, struct key_gaps *gaps,
                          uint64_t *work)
 {
@@ -30,7 +33,8 @@ enum err mvcc_pass_tombstones(struct mvcc *mvcc, struct walk *walk, uint64_t *wo
     struct key_gaps *gaps = &mvcc->tables.gaps[walk->table];
     if (walk->ended || !walk->is_tombstone)
         return OK;
-    /* The keys of tombstones are in the write buffer, so they stay valid while the walk moves. */
+    /* `first` and `last` need no copies.  They point to deleted keys in the write buffer, which
+     * stay in place while the walk moves on. */
     struct slice first = walk->key, last = first;
     uint64_t work_before = *work;
     enum err err = OK;

@@ -1,6 +1,9 @@
-/* updates.c - appends the changes of the next revision, and takes them back if it fails.
+/* updates.c - appends the changes of the next revision, and rolls them back if the revision fails.
  *
- * A value is stored once, in its change.  An update reads and writes only the key's index row. */
+ * A put appends one row with the value to TABLE_REVISIONS, and makes the key's small row in
+ * TABLE_KEYS point to it.  The old value stays where it is, and is neither read nor copied.  A
+ * rollback removes the appended row, and rebuilds the row in TABLE_KEYS from the previous
+ * change. */
 #include "mvcc.h"
 #include "rows.h"
 #include "tables.h"
@@ -16,7 +19,9 @@
 
 #include <stdlib.h>
 
-/* A change adds up to four nodes to the write buffer, each with the key. */
+/* Subtracts the cost of one change from the time budget `*work`, in proportion to the memory that
+ * the change adds to the write buffer.  That is the value, and up to four tree nodes that each
+ * contain the key. */
 static void spend_work(const struct change_row *change, uint64_t *work)
 {
     enum { NODES = 4, NODE_BYTES = 160 };
@@ -24,8 +29,10 @@ static void spend_work(const struct change_row *change, uint64_t *work)
                (NODES * (NODE_BYTES + change->key.size) + change->value.size) / WORK_BUFFER_BYTES);
 }
 
-/* ---- the indexes */
+/* ---- the indexes TABLE_KEYS and TABLE_DELETED */
 
+/* Replaces the row `before` of `key` in TABLE_KEYS by `after`, and updates the totals that depend
+ * on the existing keys.  A NULL row means that the key does not exist. */
 static void set_live(struct mvcc *mvcc, struct slice key, const struct index_row *before,
                      const struct index_row *after)
 {
@@ -46,7 +53,8 @@ static void add_deleted(struct mvcc *mvcc, struct slice key, struct kv_position 
                     buffer_put(&mvcc->tables.open, TABLE_DELETED, key, POSITION_SIZE, true));
 }
 
-/* Takes the key out of the index of deleted keys, if it is there. */
+/* If `key` is in TABLE_DELETED, removes it from there, and sets *tombstone to the position of the
+ * change that deleted the key.  Otherwise leaves *tombstone as it is. */
 static enum err take_deleted(struct mvcc *mvcc, struct slice key, struct kv_position *tombstone)
 {
     struct slice row;
@@ -66,9 +74,10 @@ static struct index_row index_row_of(const struct change_row *change)
     return row;
 }
 
-/* ---- changes */
+/* ---- puts and deletes */
 
-/* Lets the digest cover a version that has been replaced, but can still be read. */
+/* Returns a checksum of one put, for mvcc->puts_sum.  Nodes compare that sum, and so detect a
+ * difference even in a version that has since been replaced, but can still be read. */
 static uint64_t put_checksum(struct slice key, const struct index_row *row)
 {
     return checksum(row->value_checksum + row->at.revision + row->lease, key);
@@ -125,8 +134,10 @@ void mvcc_delete(struct mvcc *mvcc, struct slice key, const struct index_row *be
     mvcc->last_delete = change.at;
 }
 
-/* ---- changes in the compacted past.  No view precedes them, so they need neither a shortcut nor a
- * row in TABLE_DELETED.  Their time is unknown (0). */
+/* ---- changes that an import inserts into compacted revisions
+ *
+ * No read can ask for a position before such a change, so it needs no row in TABLE_VERSIONS or
+ * TABLE_DELETED.  Its time is unknown, and is stored as 0. */
 
 static void insert(struct mvcc *mvcc, struct change_row *change, uint64_t *work)
 {
@@ -162,7 +173,9 @@ enum err mvcc_load(struct mvcc *mvcc, const struct kv_item *item, uint32_t sub,
     return OK;
 }
 
-/* The tombstone is only there for the sweep. */
+/* No read sees the delete that this function inserts.  But compaction finds old versions only
+ * through the changes that replace them, so without the delete the key's value would stay
+ * forever. */
 void mvcc_unload(struct mvcc *mvcc, struct slice key, const struct index_row *before, uint32_t sub,
                  uint64_t *work)
 {
@@ -176,7 +189,8 @@ void mvcc_unload(struct mvcc *mvcc, struct slice key, const struct index_row *be
 
 /* ---- rolling back */
 
-/* The tombstone may have been swept since the key was created again. */
+/* When a put that created a deleted key again is rolled back, lists the key in TABLE_DELETED again.
+ * Does nothing if compaction has meanwhile removed the row of the earlier delete. */
 static enum err restore_deleted(struct mvcc *mvcc, const struct change_row *change)
 {
     unsigned char buf[POSITION_SIZE];
@@ -218,12 +232,12 @@ enum err mvcc_undo(struct mvcc *mvcc, lease_undo_fn *fn, void *arg, uint64_t *wo
     mvcc->offset = change.offset;
     mvcc->charged -= change_row_charge(&change);
     spend_work(&change, work);
-    /* Last, because `change` points into this row. */
+    /* Delete the change's own row last, because `change.key` and `change.value` point into it. */
     buffer_delete(open, TABLE_REVISIONS, position_encode(change.at, buf));
     return OK;
 }
 
-/* ---- finishing */
+/* ---- making the revision readable */
 
 static void forget_deleting_range(struct mvcc *mvcc)
 {

@@ -1,7 +1,9 @@
-/* versions.c - finds the version that a key has in a view.
+/* versions.c - finds the version that a key has at a position in the history (a *view*).
  *
- * The cost does not depend on changes to other keys.  In a long history of the key itself,
- * TABLE_VERSIONS leads to within VERSION_STRIDE changes of the view. */
+ * The search starts at the key's latest change, which TABLE_KEYS or TABLE_DELETED points to.  It
+ * follows the links to earlier changes of that key until it reaches one before the view.  So its
+ * cost does not depend on changes to other keys.  If the key itself has changed often, one search
+ * in TABLE_VERSIONS skips to within VERSION_STRIDE links of the view. */
 #include "mvcc.h"
 #include "rows.h"
 #include "tables.h"
@@ -14,7 +16,9 @@
 
 #include <sys/param.h>
 
-enum { STEPS_BEFORE_SHORTCUT = 2 }; /* most reads of the past end earlier */
+/* A read of an old revision follows this many links to earlier changes before it searches
+ * TABLE_VERSIONS for a shortcut.  Most such reads have found their version by then. */
+enum { STEPS_BEFORE_SHORTCUT = 2 };
 
 struct version version_of(const struct change_row *change)
 {
@@ -81,7 +85,9 @@ enum err mvcc_read_value(struct mvcc *mvcc, struct slice key, struct version *ve
     return change.value.size == version->row.value_size ? OK : ERR_CORRUPT;
 }
 
-/* The values of adjacent keys may lie all over the file. */
+/* Values are stored in the order in which they were written, so the values of adjacent keys may lie
+ * anywhere in the file.  Reading ahead in the file would not find them, so each is requested
+ * here. */
 enum err mvcc_prefetch_values(struct mvcc *mvcc, struct walk_range range, struct slice after,
                               uint64_t n, uint64_t *work)
 {
@@ -110,7 +116,9 @@ enum err mvcc_prefetch_values(struct mvcc *mvcc, struct walk_range range, struct
     return err;
 }
 
-/* Moves *at back to the key's first indexed change that the view does not include. */
+/* Skips most of a long chain of changes of `key`.  Moves *at back to the key's oldest change that
+ * is listed in TABLE_VERSIONS and is not before the position `view`.  Leaves *at as it is if there
+ * is no such change before *at. */
 static enum err take_shortcut(struct mvcc *mvcc, struct kv_position view, struct slice key,
                               struct kv_position *at, uint64_t *work)
 {
@@ -132,7 +140,8 @@ static enum err take_shortcut(struct mvcc *mvcc, struct kv_position view, struct
     return err;
 }
 
-/* Moves *link back until the view includes it. */
+/* Follows the changes of `key` backward from *link, until *link refers to a change before the
+ * position `view`.  If the key has no such change, link->at.revision becomes 0. */
 static enum err rewind_link(struct mvcc *mvcc, struct kv_position view, struct slice key,
                             struct change_link *link, uint64_t *work)
 {
@@ -177,7 +186,9 @@ enum err mvcc_find_before(struct mvcc *mvcc, struct kv_position view, struct sli
     struct change_link link = { .at = from };
     struct change_row change;
     enum err err = rewind_link(mvcc, view, key, &link, work);
-    if (err != OK || !link.is_put) /* a tombstone there may have been swept */
+    /* If the link refers to a delete, do not read that change: compaction may have removed its
+     * row. */
+    if (err != OK || !link.is_put)
         return err != OK ? err : ERR_KEY_NOT_FOUND;
     err = mvcc_read_change(mvcc, link.at, key, &change, work);
     if (err != OK)

@@ -1,7 +1,10 @@
-/* write_buffer.c - the ordered maps of the write buffer, on red-black trees.
+/* write_buffer.c - implements the write buffer with one red-black tree for each table.
  *
- * A node holds its key and row, so that a change costs one allocation and the batch for the state
- * store needs no copy: its slices point into the nodes. */
+ * A tree node contains its key and its row.  So a change costs one allocation, and a flush copies
+ * nothing: the batch for the state store points into the nodes.
+ *
+ * The buffer also estimates how many LMDB pages its flush will rewrite.  LMDB holds those pages in
+ * memory until it commits, so the node counts them when it decides whether to flush. */
 #include "write_buffer.h"
 
 #include <holdfast/limits.h>
@@ -13,14 +16,21 @@
 #include <sys/param.h>
 
 enum {
-    NODE_OVERHEAD = 16 + sizeof(struct state_change), /* malloc's, and its place in the batch */
+    /* Each node also costs malloc's header of 16 bytes, and one element in the array of changes
+     * that a flush builds. */
+    NODE_OVERHEAD = 16 + sizeof(struct state_change),
     PAGE_SHARES = 16,
-    INLINE_ROW_MAX = 2048,   /* LMDB gives a larger row pages of its own, which are only freed */
-    NEIGHBOUR_REVISIONS = 4, /* changes that are this close are probably in the same page */
+    /* LMDB stores a row above this size in overflow pages of its own.  Deleting the row frees those
+     * pages without rewriting them. */
+    INLINE_ROW_MAX = 2048,
+    /* Two changes whose revisions differ by at most this much probably lie in the same LMDB
+     * page. */
+    NEIGHBOUR_REVISIONS = 4,
 };
 
-/* Zero padding can make the heads of a shorter and a longer key equal.  The sizes then decide, as
- * for any common prefix. */
+/* Compares the keys of two nodes, by their cached first bytes (`head`) if possible.  Those are
+ * padded with zeros, so "a" and "a\0" have equal heads.  If the heads are equal and one key fits
+ * entirely into its head, that key is a prefix of the other, and the shorter key sorts first. */
 static inline int node_compare(const struct buffer_node *a, const struct buffer_node *b)
 {
     for (int i = 0; i < BUFFER_HEAD; i++)
@@ -31,7 +41,8 @@ static inline int node_compare(const struct buffer_node *a, const struct buffer_
     return (a->key_size > b->key_size) - (a->key_size < b->key_size);
 }
 
-/* RB_GENERATE_STATIC relies on a name that libbsd's header leaves undefined on Linux. */
+/* RB_GENERATE_STATIC does not compile with libbsd on Linux, so this line spells out what it
+ * does. */
 RB_GENERATE_INTERNAL(buffer_tree, buffer_node, link, node_compare, static __attribute__((unused)))
 
 static uint64_t head_word(struct slice key, size_t from)
@@ -60,13 +71,16 @@ static bool is_after_last(const struct buffer_table *table, const struct buffer_
     return table->last == NULL || node_compare(table->last, probe) < 0;
 }
 
-/* Where a key is (order 0), or the node whose left (< 0) or right (> 0) child it would become. */
+/* The result of a search in a tree.  If `order` is 0, `node` has the key.  Otherwise the key would
+ * be inserted as the left (order < 0) or right (order > 0) child of `node`. */
 struct place {
-    struct buffer_node *node; /* NULL: the tree is empty */
+    struct buffer_node *node; /* This is NULL if the tree is empty. */
     int order;
 };
 
-/* A write often follows a read of its key, and sweeps and ranges go in ascending order. */
+/* Tries to find the place of `probe` at or next to `finger`, the node where the previous search
+ * ended.  Returns false if the key lies further away.  This often saves a search from the root,
+ * because a write usually follows a read of the same key, and scans go in ascending order. */
 static bool locate_nearby(struct buffer_node *finger, const struct buffer_node *probe,
                           struct place *out)
 {
@@ -129,9 +143,9 @@ struct buffer_node *buffer_seek(struct write_buffer *buffer, enum state_table ta
     return backward && node_compare(node, &probe) != 0 ? buffer_step(node, true) : node;
 }
 
-/* ---- accounting */
+/* ---- estimating the buffer's memory and the cost of its flush */
 
-/* `sign` is 1 or -1. */
+/* Adds `node` to the buffer's totals if `sign` is 1, or subtracts it if `sign` is -1. */
 static void account(struct write_buffer *buffer, enum state_table table,
                     const struct buffer_node *node, int sign)
 {
@@ -148,6 +162,8 @@ static void account(struct write_buffer *buffer, enum state_table table,
         buffer->appended_bytes += (uint64_t)sign * bytes;
 }
 
+/* Returns true if the buffer has another row of TABLE_REVISIONS that probably lies in the same LMDB
+ * page as `node`.  In that table, head[0] is the revision. */
 static bool has_neighbour(struct buffer_node *node)
 {
     const struct buffer_node *before = buffer_step(node, true), *after = buffer_step(node, false);
@@ -155,6 +171,8 @@ static bool has_neighbour(struct buffer_node *node)
            (after != NULL && after->head[0] - node->head[0] <= NEIGHBOUR_REVISIONS);
 }
 
+/* Estimates how much of an existing LMDB page a flush must rewrite for `node`, where PAGE_SHARES is
+ * a whole page.  A row that is appended to TABLE_REVISIONS fills new pages, and rewrites none. */
 static uint8_t page_share_of(const struct write_buffer *buffer, enum state_table table,
                              struct buffer_node *node)
 {
@@ -217,7 +235,8 @@ static void remove_node(struct write_buffer *buffer, enum state_table table,
     free(node);
 }
 
-/* `wanted` is a probe with the flags and the row size of the new node. */
+/* Allocates a node with the key, the flags and the row size of `wanted`, and inserts it at `place`.
+ * If a node with that key exists, it is freed.  The caller fills in the row. */
 static struct buffer_node *add_node(struct write_buffer *buffer, enum state_table table,
                                     const struct buffer_node *wanted, struct place place)
 {
@@ -262,7 +281,7 @@ void buffer_delete(struct write_buffer *buffer, enum state_table table, struct s
         add_node(buffer, table, &probe, place);
 }
 
-/* ---- as a whole */
+/* ---- flushing and freeing the whole buffer */
 
 void buffer_changes(struct write_buffer *buffer, struct state_change *out)
 {

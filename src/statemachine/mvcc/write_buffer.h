@@ -1,11 +1,13 @@
-/* write_buffer.h - one generation of changes that the state store does not have yet: for each table
- * an ordered map of keys to rows, or to tombstones, which say that the key is gone.
+/* write_buffer.h - holds in memory the changes that the state store does not have yet.
  *
- * With a=1 and b=2 in the store, "put a=3, delete b, put c=4, put d=5, delete d" leaves
+ * For each table, the buffer has an ordered map from keys to rows.  A deleted key maps to a
+ * *tombstone*, which hides the store's row until a flush deletes it.  With a=1 and b=2 in the
+ * store, "put a=3, delete b, put c=4, put d=5, delete d" leaves
  *
  *   a -> row 3,  b -> tombstone,  c -> row 4
  *
- * A row stays where it is until its key is put or deleted again. */
+ * The key d needs no tombstone, because the store never had it.  A row keeps its address in memory
+ * until its key is put or deleted again. */
 #ifndef STATEMACHINE_MVCC_WRITE_BUFFER_H
 #define STATEMACHINE_MVCC_WRITE_BUFFER_H
 
@@ -15,56 +17,87 @@
 
 #include <bsd/sys/tree.h>
 
-enum { BUFFER_HEAD = 2 }; /* words of the key cached in the node */
+/* How many 64-bit words from the start of its key each tree node caches in `head`. */
+enum { BUFFER_HEAD = 2 };
 
 struct buffer_node {
     RB_ENTRY(buffer_node) link;
-    uint64_t head[BUFFER_HEAD]; /* the key's first bytes as zero-padded numbers; enough for most
-                                 * comparisons */
-    const unsigned char *key;   /* points into `bytes`, except in a probe */
+    /* The first bytes of the key, as big-endian numbers padded with zeros.  Comparing these numbers
+     * decides most comparisons of keys. */
+    uint64_t head[BUFFER_HEAD];
+    /* Points into `bytes`.  In a temporary node that is made for a search, it points to the
+     * caller's key. */
+    const unsigned char *key;
     uint16_t key_size;
-    uint8_t page_share; /* of a page that its flush rewrites, in 1/PAGE_SHARES */
+    /* An estimate of how much of an existing LMDB page a flush must rewrite for this row, in
+     * sixteenths (PAGE_SHARES).  Neighbouring rows share a page, so each of them counts only a
+     * part. */
+    uint8_t page_share;
     bool tombstone : 1;
-    bool is_new : 1;       /* no older generation has the key, so deleting needs no tombstone */
-    uint32_t row_size;     /* 0 in a tombstone */
-    unsigned char bytes[]; /* the key, then the row */
+    /* True if neither the store nor an older write buffer has this key.  Deleting the key then
+     * simply removes this node, and leaves no tombstone. */
+    bool is_new : 1;
+    uint32_t row_size;     /* This is 0 for a tombstone. */
+    unsigned char bytes[]; /* Holds the key, followed by the row. */
 };
 
 struct buffer_table {
     RB_HEAD(buffer_tree, buffer_node) tree;
-    struct buffer_node *last;   /* the greatest; keys that arrive in order need no search */
-    struct buffer_node *finger; /* where the latest search ended; the next one often ends nearby */
+    /* The node with the greatest key.  Keys that arrive in ascending order are inserted after it
+     * without a search. */
+    struct buffer_node *last;
+    /* The node at which the latest search ended.  The next search first looks here and at the
+     * adjacent node, because consecutive searches are often for close keys. */
+    struct buffer_node *finger;
 };
 
-struct write_buffer { /* zeros: empty */
+/* A zeroed struct write_buffer is a valid empty buffer. */
+struct write_buffer {
     struct buffer_table tables[STATE_TABLES];
     size_t n;
-    uint64_t bytes, appended_bytes, charge, segments, freed_bytes; /* see struct buffer_usage */
-    uint64_t page_shares[2]; /* of the other tables, of TABLE_REVISIONS */
-    /* Hints for the estimate of pages, set by the writer: */
-    bool writes_adjacent_keys; /* it changes neighbouring keys, which share pages */
-    bool inserts_old_changes;  /* it inserts changes between older ones */
-    size_t swept_bytes;        /* about the size of the changes that it deletes */
+    /* Running totals for the fields of the same names in struct buffer_usage, which explains
+     * them. */
+    uint64_t bytes, appended_bytes, charge, segments, freed_bytes;
+    /* Estimates of the LMDB pages that a flush rewrites, in sixteenths of a page.  Element 1 is for
+     * TABLE_REVISIONS, and element 0 for all other tables. */
+    uint64_t page_shares[2];
+    /* Callers set the next three fields before they write, to improve the estimate of how many LMDB
+     * pages the flush will rewrite. */
+    /* True while the caller changes consecutive keys, many of which share one page. */
+    bool writes_adjacent_keys;
+    /* True while the caller inserts rows into the middle of TABLE_REVISIONS, instead of
+     * appending. */
+    bool inserts_old_changes;
+    /* The approximate size of the row that the caller is deleting from TABLE_REVISIONS. */
+    size_t swept_bytes;
 };
 
-void buffer_clear(struct write_buffer *buffer); /* frees every node */
+/* Frees all rows, and leaves the buffer empty and ready for reuse. */
+void buffer_clear(struct write_buffer *buffer);
 struct buffer_usage buffer_usage_of(const struct write_buffer *buffer);
 
+/* Returns the node for `key`, which may be a tombstone, or NULL if the buffer does not have the
+ * key. */
 struct buffer_node *buffer_find(struct write_buffer *buffer, enum state_table table,
                                 struct slice key);
-/* Returns the row's memory, `row_size` bytes for the caller to fill.  `is_new`: the key is known to
- * be absent.  `key` may point into the node that is replaced. */
+/* Adds or replaces the row of `key`, and returns `row_size` bytes of memory that the caller must
+ * fill with the row.  Pass `is_new` only if the key is known not to exist in the table.  `key` may
+ * point into the node that is being replaced. */
 unsigned char *buffer_put(struct write_buffer *buffer, enum state_table table, struct slice key,
                           size_t row_size, bool is_new);
 void buffer_delete(struct write_buffer *buffer, enum state_table table, struct slice key);
 
-/* The first node >= `key`, or backward the last node <= `key`; NULL if none.  An empty key selects
- * the first or last node of the tree. */
+/* Returns the first node whose key is at least `key`, or if `backward` is set, the last node whose
+ * key is at most `key`.  Returns NULL if there is none.  An empty `key` selects the table's first
+ * node, or its last node if `backward` is set. */
 struct buffer_node *buffer_seek(struct write_buffer *buffer, enum state_table table,
                                 struct slice key, bool backward);
-struct buffer_node *buffer_step(struct buffer_node *node, bool backward); /* or NULL */
+/* Returns the next node in the order of keys, or the previous one if `backward` is set.  Returns
+ * NULL at the end of the table. */
+struct buffer_node *buffer_step(struct buffer_node *node, bool backward);
 
-/* The nodes in order as changes for the state store, into an array of buffer->n elements. */
+/* Describes all rows and tombstones as changes for the state store, sorted by table and key.  `out`
+ * must have buffer->n elements.  The changes point into the buffer. */
 void buffer_changes(struct write_buffer *buffer, struct state_change *out);
 
 static inline struct slice buffer_key(const struct buffer_node *node)

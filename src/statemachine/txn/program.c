@@ -1,8 +1,16 @@
-/* program.c - the control flow of a program: from one operation to the next, pausing when the work
- * is used up, and rolling back after a failure.
+/* program.c - steps through the operations of a transaction (a *program*, see wire.h), pauses when
+ * the time budget is spent, and rolls back after a failure.
  *
- * Guards see the state before the program, so they all run first.  After a change that state would
- * be the past, and reading the past visits deleted keys, whose number depends on the sweep. */
+ * A program is run in up to three passes:
+ *
+ *   1. The guards (its conditions) are evaluated, which decides what operations are skipped.
+ *   2. Some programs get a trial run, which is rolled back (see needs_trial).
+ *   3. The remaining operations are applied.
+ *
+ * Guards must see the state from before the program, so they all run before the first change.
+ * After a change, they would have to read an old revision, which also visits deleted keys.  Nodes
+ * remove those at different times, so that work could not count toward the limit on a program's
+ * reads. */
 #include "program.h"
 
 #include "../mvcc/mvcc.h"
@@ -13,7 +21,9 @@
 
 #include <stdlib.h>
 
-enum { VALUES_KEPT_MAX = 64 * 1024 }; /* a larger buffer is not kept for the next program */
+/* The buffer for returned data is reused by the next transaction, unless it has grown beyond this
+ * size. */
+enum { VALUES_KEPT_MAX = 64 * 1024 };
 
 struct program_run *program_run_new(void)
 {
@@ -45,7 +55,9 @@ size_t program_run_bytes(const struct program_run *run)
     return run->values.size + run->page.items.size;
 }
 
-/* Beyond a fixed amount, an ordinary entry may read in proportion to its own size. */
+/* Returns how much a transaction may read if its log entry is not marked as expensive, in units of
+ * work (estimated processor time).  The limit is the cost of reading one full page of a list, plus
+ * an allowance for each operation and its value. */
 static int64_t ordinary_read_max(const struct command *command)
 {
     enum { FIXED = PAGE_BYTES_MAX / WORK_READ_BYTES, PER_OP = 1 + WORK_ITEM + WORK_LOOKUP };
@@ -85,10 +97,12 @@ static bool can_fail(const struct kv_op *op)
            (op->type != KV_DELETE || op->scope != SCOPE_KEY || op->condition != CONDITION_NONE);
 }
 
-/* To delete a million keys and take that back holds up all other writes for seconds, and a client
- * can repeat it at no cost.  So a program that can fail after a delete of a range is tried first,
- * with that delete cut down to the keys that it names, and rolled back.  The trial of a revert
- * changes nothing. */
+/* Returns true if the transaction needs a trial run before it is applied.
+ *
+ * Deleting a million keys and rolling that back would hold up all other writes for seconds, and a
+ * client could repeat it at will.  So a transaction that can still fail after a range delete is
+ * tried first.  The trial deletes only those keys of the range that other operations name, and is
+ * then rolled back.  A revert gets a trial too, which only checks its condition and its size. */
 static bool needs_trial(const struct command *command)
 {
     bool deletes_range = false;
@@ -108,7 +122,8 @@ static void end_range(struct program_run *run)
     run->range_keys = 0;
 }
 
-/* Goes on to the next operation that is not skipped. */
+/* Moves run->next past the finished operation `op`.  If `op` is a KV_SKIP, or a guard whose
+ * condition is false, also moves past the operations that it skips, and marks them as skipped. */
 static void advance(struct program_run *run, const struct kv_op *op)
 {
     const struct kv_result *result = &run->outcome.results[run->next++];
@@ -129,7 +144,9 @@ static enum err run_next(struct statemachine *sm, struct program_run *run,
     const struct kv_op *op = is_program ? &command->ops[run->next] : &lease_keys;
     const struct step step = { sm, run, command, op, &run->outcome.results[run->next], work };
     if (run->has_run_guards &&
-        is_branch(step.result->type)) { /* the first pass ran or skipped it */
+        /* The first pass has already evaluated the guards, and has marked the operations that they
+         * skip with the result type KV_SKIP.  Neither kind needs to run now. */
+        is_branch(step.result->type)) {
         run->next++;
         return OK;
     }
@@ -144,8 +161,10 @@ static enum err run_next(struct statemachine *sm, struct program_run *run,
     return err;
 }
 
-/* A linearizable read has to see this entry, and a million deletes take seconds.  If nothing can
- * fail any more, their effect is known in advance. */
+/* Lets reads see the transaction's revision while a large delete is still running.  A linearizable
+ * read must see this entry, and would otherwise wait seconds for a million deletes.  If the delete
+ * of a range, or of a lease's keys, is the last operation, nothing can fail any more.  Reads then
+ * get the final result by skipping those keys. */
 static void publish_delete_early(struct statemachine *sm, const struct program_run *run,
                                  const struct command *command)
 {
@@ -172,7 +191,9 @@ enum err program_roll_back(struct statemachine *sm, uint64_t *work)
     return err;
 }
 
-/* After ERR_TOO_LARGE: the cost that an entry must allow for the program to get further. */
+/* After the transaction has failed with ERR_TOO_LARGE, returns the class of cost that its log entry
+ * would need in order to get further.  If that differs from the entry's class, the leader proposes
+ * the transaction again as an expensive write. */
 static enum write_cost needed_cost(const struct program_run *run)
 {
     enum kv_op_type type = run->outcome.results[run->next].type;

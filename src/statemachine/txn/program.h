@@ -1,7 +1,12 @@
-/* program.h - runs a program (command_program.h), or the end of a lease, in slices.
+/* program.h - runs a transaction, pausing whenever its time budget is spent.
  *
- * Its changes go straight into the next revision, which readers do not see yet.  If an operation
- * fails, they are rolled back.  So a program needs no memory in proportion to what it changes. */
+ * Every write of keys is a *program*: a list of operations that is applied completely or not at all
+ * (wire.h).  The end of a lease runs as a program with one operation, which deletes the lease's
+ * keys.
+ *
+ * A program writes its changes straight into the next revision, which readers do not see yet.  If
+ * an operation fails, the changes are rolled back.  So a program needs no memory in proportion to
+ * what it changes. */
 #ifndef STATEMACHINE_TXN_PROGRAM_H
 #define STATEMACHINE_TXN_PROGRAM_H
 
@@ -16,38 +21,66 @@
 #include <holdfast/log_record.h>
 #include <holdfast/statemachine.h>
 
-enum { STEP_LIST_BYTES = 16 * 1024 }; /* of the keys that an operation lists at a time */
+/* An operation on a range fetches its keys in pages of at most this many bytes. */
+enum { STEP_LIST_BYTES = 16 * 1024 };
 
+/* The progress of one transaction, which is kept between the calls of program_continue. */
 struct program_run {
-    enum write_cost cost; /* that its entry allows; set by the caller */
-    uint64_t revision;    /* of the state before it; 0: it is not under way */
-    uint64_t oldest;      /* revision that it reads */
-    uint32_t changes;     /* that it has made */
-    struct growth growth; /* that the trial of a revert has counted */
-    bool has_run_guards;  /* all guards have run, and the results show what is skipped */
-    bool is_trial;        /* see needs_trial */
-    uint32_t next;        /* the current operation, */
-    bool in_range;        /* which is part of the way through its keys: */
+    /* Says whether the log entry allows expensive reads or large results.  The caller sets it. */
+    enum write_cost cost;
+    /* The latest revision when the transaction began, or 0 if no transaction is in progress. */
+    uint64_t revision;
+    /* The oldest revision that the transaction reads.  Only a revert reads before `revision`. */
+    uint64_t oldest;
+    uint32_t changes; /* How many puts and deletes the transaction has made so far. */
+    /* The space that a revert will need, which it adds up before it changes anything. */
+    struct growth growth;
+    /* False during the first pass over the operations, which evaluates only the conditions
+     * (guards).  Afterwards, outcome.results shows which operations the guards have skipped. */
+    bool has_run_guards;
+    /* True during a trial run, which finds out cheaply whether the transaction would fail, and is
+     * then rolled back.  needs_trial in program.c explains when one is made. */
+    bool is_trial;
+    uint32_t next; /* The index of the operation that is running, or that runs next. */
+    /* True if that operation has handled only part of its range of keys, and must be continued. */
+    bool in_range;
+    /* The keys of the current operation's range that were fetched last. */
     struct list_result page;
-    size_t page_at;              /* its next item, if an operation pauses within a page */
-    uint64_t range_keys;         /* of that range, so far */
-    uint64_t ranges;             /* against PROGRAM_RANGES_MAX */
-    int64_t read_max, read_left; /* in units of work */
-    uint32_t n_hidden, hidden[PROGRAM_RANGES_MAX]; /* the range deletes that a trial has passed */
-    struct command_result outcome; /* so far.  With an error, it is being rolled back */
-    uint32_t capacity;             /* of outcome.results */
-    struct kv_page values;         /* of the results, back to back */
+    /* The offset in `page` of the next key to handle, for an operation that pauses within a
+     * page. */
+    size_t page_at;
+    uint64_t range_keys; /* How many keys of its range the current operation has examined so far. */
+    /* How many ranges the transaction has used.  It fails above PROGRAM_RANGES_MAX. */
+    uint64_t ranges;
+    /* How much the transaction may read in all, and how much of that is left.  Both are in units of
+     * work (estimated processor time).  The transaction fails if `read_left` becomes negative. */
+    int64_t read_max, read_left;
+    /* A trial run does not really delete ranges.  `hidden` has the indexes of the range deletes
+     * that it has passed, so that later operations can treat the keys in those ranges as
+     * deleted. */
+    uint32_t n_hidden, hidden[PROGRAM_RANGES_MAX];
+    /* The results so far.  Once `outcome.err` is set, the transaction is being rolled back. */
+    struct command_result outcome;
+    uint32_t capacity; /* The number of elements that are allocated for outcome.results. */
+    /* The data that the operations return, concatenated in the order of the operations. */
+    struct kv_page values;
 };
 
-/* Begins or continues a COMMAND_PROGRAM or COMMAND_END_LEASE whose permissions have been checked.
- * When it is done, run->revision is 0 and `result` has the outcome, borrowed from `run`; the caller
- * commits the revision.  Returns only the errors of the store, and ERR_COMPACTED if the horizon has
- * passed a read-only program. */
+/* Begins or continues a COMMAND_PROGRAM or COMMAND_END_LEASE, until the time budget `*work` is
+ * spent. The caller must have checked the command's permissions.
+ *
+ * When the command is finished, run->revision is 0 and `result` has the outcome, which points into
+ * `run`.  The caller must then call mvcc_commit.  If the command fails, the reason is in
+ * result->err.
+ *
+ * The function itself returns only errors of the store, and ERR_COMPACTED if a compaction has
+ * deleted versions that a paused read-only transaction needs. */
 MUST_CHECK enum err program_continue(struct statemachine *sm, struct program_run *run,
                                      const struct command *command, uint64_t *work,
                                      struct command_result *result);
 
-/* Takes back changes of the unfinished revision until there are none, or no work is left. */
+/* Rolls back the changes of the uncommitted revision, newest first.  Returns when none is left
+ * (sm->mvcc.unfinished_changes is 0), or when the time budget `*work` is spent. */
 MUST_CHECK enum err program_roll_back(struct statemachine *sm, uint64_t *work);
 
 #endif

@@ -1,11 +1,13 @@
-/* revert.c - KV_REVERT: gives the keys of a range the values that they had at an earlier revision.
+/* revert.c - runs KV_REVERT, which gives keys the values that they had at an earlier revision.
  *
- * The range engine names the keys that have changed since.  Each is looked up in both views, and
- * the difference is appended like any other change.  A dry run, and the trial that precedes a real
- * one, only count.  So a revert that fails has nothing to roll back.
+ * mvcc_list finds the keys that have changed since the target revision.  Each is looked up at that
+ * revision (`then`) and at the latest one (`now`), and a difference is written as an ordinary put
+ * or delete.  A dry run, which clients use as a preview, only counts the differences.  So does the
+ * trial run that precedes every real revert.  A revert that fails therefore has nothing to roll
+ * back.
  *
- * The source cannot disappear meanwhile: a compaction is a later entry, and no sweep passes the
- * compaction revision. */
+ * The old versions cannot be deleted while a revert is applied.  That would take a compaction,
+ * which is a later log entry. */
 #include "../mvcc/mvcc.h"
 #include "../mvcc/rows.h"
 #include "../mvcc/write_buffer.h"
@@ -23,12 +25,14 @@
 #include <holdfast/statemachine.h>
 
 enum {
-    /* Old versions may have to come from the disk.  With this, an iteration of the loop reads no
-     * more of them than it does for a list. */
+    /* The cost of one key, in units of the time budget (about 50 ns each).  It is high because the
+     * key's old version may have to come from the disk.  With this cost, a revert reads no more
+     * values in one iteration of the event loop than a list does. */
     WORK_OLD_VERSION = 160,
 };
 
-/* A key that is absent has a zeroed version. */
+/* Finds the version that `key` had at `revision`.  If the key did not exist, zeroes *out and
+ * returns OK. */
 static enum err find_at(const struct step *step, uint64_t revision, struct slice key,
                         struct version *out)
 {
@@ -48,12 +52,16 @@ static bool is_same_change(const struct version *a, const struct version *b)
     return a->row.at.revision == b->row.at.revision && a->row.at.sub == b->row.at.sub;
 }
 
+/* Returns true if a revert must not touch the key.  That is so if the key has a lease at either
+ * revision, since it then belongs to a running client, or if it exists at neither. */
 static bool is_left_alone(const struct version *then, const struct version *now)
 {
     return then->row.lease != 0 || now->row.lease != 0 || (!exists(then) && !exists(now));
 }
 
-/* Locks and expiring keys may come and go without invalidating a preview. */
+/* A client may ask to revert only if nothing has changed since its preview at op->revision.
+ * Returns ERR_CONDITION_FAILED if `key` has changed since then.  Keys that the revert skips anyway,
+ * such as locks and other keys with a lease, may change without failing the revert. */
 static enum err check_unchanged(const struct step *step, struct slice key,
                                 const struct version *then, const struct version *now)
 {
@@ -139,7 +147,8 @@ static enum err revert_key(const struct step *step, struct slice key)
     return only_counts ? OK : write_change(step, key, &then, &now);
 }
 
-/* A page of keys may stand for gigabytes of values, so the work can run out within one. */
+/* Reverts the keys of a range, one page of changed keys at a time.  The keys of one page may have
+ * gigabytes of values, so the function can also pause within a page, at run->page_at. */
 static enum err revert_range(const struct step *step)
 {
     struct program_run *run = step->run;

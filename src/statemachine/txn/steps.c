@@ -1,8 +1,16 @@
-/* steps.c - sets, adds, deletes, gets and guards, on a key or a range; touches, appends and pops.
+/* steps.c - runs the individual operations of a transaction: sets, adds, deletes, gets and guards
+ * (conditions) on a key or a range, and the touches, appends and pops.
  *
- * Limits count only what every node sees alike: live keys and their values, not the work, which
- * depends on flushes and sweeps.  The range engine passes each key that it visits to a filter in
- * this file, which counts the key and may end the range.  So no step reads ahead of its count. */
+ * A transaction fails if it reads too much, and it must fail on all nodes or on none.  So there are
+ * two separate accounts:
+ *
+ *   step->work       The time budget of this call.  It only decides when to pause, and may depend
+ *                    on what this node has flushed or compacted.
+ *   run->read_left   What the transaction may still read.  It counts only existing keys and their
+ *                    values, which are the same on all nodes.
+ *
+ * For a range, mvcc_list passes each key to a filter in this file, which counts the key and can end
+ * the scan.  So no operation reads more than it has counted. */
 #include "steps.h"
 
 #include "../mvcc/mvcc.h"
@@ -22,13 +30,18 @@
 
 enum {
     INTEGER_TEXT_MAX = 20,
-    STEPS_PER_UNIT = 2,   /* a trial compares this many steps with a deleted range in one unit */
-    WORK_COPY_BYTES = 16, /* written and flushed in one unit */
+    /* In a trial run, a range delete checks which other operations name a key in its range.
+     * Checking this many operations costs one unit of work (about 50 ns). */
+    STEPS_PER_UNIT = 2,
+    /* Copying this many bytes of a value into a new version, and flushing them, costs one unit of
+     * work. */
+    WORK_COPY_BYTES = 16,
 };
 
 /* ---- integers and comparisons */
 
-/* Accepts only the canonical form: an optional minus, then digits without leading zeros. */
+/* Parses a signed 64-bit decimal integer.  Accepts only the canonical form: an optional minus sign,
+ * and then digits without leading zeros. */
 static bool read_integer(struct slice text, int64_t *out)
 {
     uint64_t number;
@@ -43,7 +56,8 @@ static bool read_integer(struct slice text, int64_t *out)
     return true;
 }
 
-/* `value` NULL: the key is absent. */
+/* Adds the increment of the KV_ADD `add` to the decimal integer in `value`, and writes the sum to
+ * `out` as text.  `value` is NULL for an absent key, which counts as 0. */
 static enum err integer_add(const struct slice *value, const struct kv_op *add,
                             char out[INTEGER_TEXT_MAX + 1])
 {
@@ -57,7 +71,8 @@ static enum err integer_add(const struct slice *value, const struct kv_op *add,
     return OK;
 }
 
-/* `order`: of the stored value relative to the operand. */
+/* Returns true if `relation` holds between a stored value and an operand.  `order` is negative,
+ * zero or positive if the stored value is less than, equal to or greater than the operand. */
 static bool is_related(enum kv_relation relation, int order)
 {
     switch (relation) {
@@ -89,7 +104,7 @@ static uint64_t number_of(const struct kv_item *item, enum kv_aspect aspect)
     case ASPECT_LEASE:
         return item->lease;
     default:
-        return 1; /* it exists */
+        return 1; /* ASPECT_EXISTS compares 1 for a key that exists. */
     }
 }
 
@@ -104,7 +119,8 @@ static bool guard_holds_for_number(const struct kv_op *guard, int64_t number)
     return is_related(guard->relation, (number > operand) - (number < operand));
 }
 
-/* `item` NULL: the key is absent. */
+/* Evaluates the comparison `guard` for one key, and stores the outcome in *holds.  `item` is NULL
+ * if the key does not exist. */
 static enum err guard_test(const struct kv_op *guard, const struct kv_item *item, bool *holds)
 {
     int64_t number = item != NULL ? (int64_t)number_of(item, guard->aspect) : 0;
@@ -119,11 +135,15 @@ static enum err guard_test(const struct kv_op *guard, const struct kv_item *item
 
 /* ---- reading */
 
+/* Returns the position at which a read sees the transaction's own changes so far, and no later
+ * ones. */
 static struct kv_position current_view(const struct program_run *run)
 {
     return (struct kv_position){ run->revision + 1, run->changes };
 }
 
+/* Counts `work` toward the limit on what one transaction may read.  Returns ERR_TOO_LARGE once the
+ * limit is exceeded. */
 static enum err count_read(const struct step *step, uint64_t work)
 {
     return (step->run->read_left -= (int64_t)work) < 0 ? ERR_TOO_LARGE : OK;
@@ -134,7 +154,8 @@ static enum err count_key(const struct step *step, struct slice key)
     return count_read(step, 1 + WORK_ITEM + key_extra_work(key));
 }
 
-/* `version` NULL: the key is absent. */
+/* Reads the value of `version`, and counts it toward the transaction's read limit.  Does nothing if
+ * `version` is NULL, which means that the key does not exist. */
 static enum err read_value(const struct step *step, struct slice key, struct version *version)
 {
     if (version == NULL)
@@ -145,7 +166,8 @@ static enum err read_value(const struct step *step, struct slice key, struct ver
     return err == OK ? mvcc_read_value(&step->sm->mvcc, key, version, step->work) : err;
 }
 
-/* Continues to fill run->page, which is complete once run->in_range is false. */
+/* Lists the keys of `query` into run->page, passing each through `filter`.  Sets run->in_range if
+ * the time budget ran out before the page was complete, so that the operation is called again. */
 static enum err list_filtered(const struct step *step, struct list_query query,
                               list_filter_fn *filter)
 {
@@ -157,7 +179,9 @@ static enum err list_filtered(const struct step *step, struct list_query query,
     return err;
 }
 
-/* Accounts for what was appended to run->values since it had this size. */
+/* Adds to the operation's result the bytes that were appended to run->values since its size was
+ * `before`.  Fails if the transaction's results have become too large to return, or to store for a
+ * retry. */
 static enum err add_value(const struct step *step, size_t before)
 {
     const struct program_run *run = step->run;
@@ -169,7 +193,9 @@ static enum err add_value(const struct step *step, size_t before)
     return is_logged ? charges_check_result(step->sm, run->outcome.n, run->values.size) : OK;
 }
 
-/* ---- writes.  `before`: the key's latest version, or NULL. */
+/* ---- writes
+ *
+ * In these functions, `before` is the key's current version, or NULL if the key does not exist. */
 
 static enum err put(const struct step *step, struct slice key, const struct version *before,
                     struct slice value, uint64_t lease)
@@ -178,7 +204,9 @@ static enum err put(const struct step *step, struct slice key, const struct vers
     const struct index_row *old = before != NULL ? &before->row : NULL;
     struct growth growth = { 0 };
     growth_add_put(&growth, key.size, old, value.size, lease != 0);
-    if (step->run->is_trial) /* it has not freed the quota of its range */
+    /* A trial run does not really delete ranges, so it has not freed the quota that the real run
+     * will free.  Checking the quota now could refuse a transaction that fits. */
+    if (step->run->is_trial)
         growth.data_bytes = 0;
     bool is_claim = step->op->type == KV_POP;
     enum err err =
@@ -196,11 +224,15 @@ static enum err put(const struct step *step, struct slice key, const struct vers
     return OK;
 }
 
-/* Since an earlier put's check, the lease has gained only keys that the program may write.  The
- * search is bounded, so that it does not take quadratic time in a long program. */
+/* Binding a key to a lease requires write access to all keys of that lease.  Returns true if an
+ * earlier put in this transaction has passed that check for the same lease.  The check need not be
+ * repeated then, because the lease has since gained only keys that this requester may write. */
 static bool lease_is_authorized(const struct step *step)
 {
-    enum { SEARCHED = 1024 }; /* affects what a program reads, so it is a replicated rule */
+    /* Look back over only this many operations, so that a long transaction does not take quadratic
+     * time.  The number affects whether a transaction exceeds its read limit, so all nodes of a
+     * cluster must use the same number. */
+    enum { SEARCHED = 1024 };
     const struct program_run *run = step->run;
     uint32_t first = run->next > SEARCHED ? run->next - SEARCHED : 0;
     for (uint32_t i = run->next; i-- > first;) {
@@ -213,7 +245,8 @@ static bool lease_is_authorized(const struct step *step)
     return false;
 }
 
-/* Puts the key as the operation says: with its lease, and keeping what it keeps. */
+/* Puts `key` with the operation's lease, which it first checks or creates.  With op->keep_value or
+ * op->keep_lease, the key keeps its current value or lease instead. */
 static enum err set(const struct step *step, struct slice key, struct version *before,
                     struct slice value)
 {
@@ -225,7 +258,9 @@ static enum err set(const struct step *step, struct slice key, struct version *b
         op->lease != 0 ? leases_prepare(step->sm, op, as, step->work, &step->run->read_left) : OK;
     if (err != OK)
         return err;
-    if (op->keep_value) /* the request's size does not limit the copy, which may be rolled back */
+    /* With `keep_value`, a tiny request copies a value of any size, and might then be rolled back.
+     * So the copy counts toward the transaction's read limit. */
+    if (op->keep_value)
         err = count_read(step, before->row.value_size / WORK_COPY_BYTES);
     if (err == OK && op->keep_value)
         err = read_value(step, key, before);
@@ -233,12 +268,15 @@ static enum err set(const struct step *step, struct slice key, struct version *b
     if (err == OK)
         err = put(step, key, before, op->keep_value ? before->value : value,
                   op->keep_lease && before != NULL ? before->row.lease : op->lease);
-    if (err != OK && op->ttl_ms > 0) /* no change names the new lease, so a rollback misses it */
+    /* leases_prepare has created a lease for this key's time to live, but the put has failed.  A
+     * rollback finds leases only through the changes of keys, so drop this lease here. */
+    if (err != OK && op->ttl_ms > 0)
         leases_drop(step->sm, op->lease);
     return err;
 }
 
-/* An existing key keeps its lease. */
+/* Runs a KV_ADD, which increments the integer in a key and returns the sum.  An existing key keeps
+ * its lease.  The operation's lease applies only if the key is created. */
 static enum err add(const struct step *step, struct version *before)
 {
     char text[INTEGER_TEXT_MAX + 1];
@@ -256,7 +294,9 @@ static enum err add(const struct step *step, struct version *before)
                           : set(step, step->op->key, NULL, slice_text(text));
 }
 
-/* Only checks.  The lease changes once nothing can fail any more (leases_touch). */
+/* Runs a KV_TOUCH, which restarts a key's time to live.  This function only checks that the key has
+ * a lease of its own, and notes that lease in the result.  leases_touch restarts the lease after
+ * the whole transaction has succeeded, because a restart cannot be rolled back. */
 static enum err touch(const struct step *step, const struct version *version)
 {
     if (version == NULL)
@@ -280,7 +320,8 @@ static void delete_key(const struct step *step, struct slice key, const struct v
     step->result->deleted++;
 }
 
-/* The keys in run->page. */
+/* Deletes the keys in run->page.  `of_lease` says that they are the keys of a lease, which may lie
+ * far apart in the index, and not consecutive keys of a range. */
 static enum err delete_page(const struct step *step, bool of_lease)
 {
     struct mvcc *mvcc = &step->sm->mvcc;
@@ -315,7 +356,9 @@ static bool covers(const struct kv_op *range, struct slice key)
                                         : kv_range_contains(range->key, range->end, key);
 }
 
-/* True: a trial has left this key in a deleted range. */
+/* Returns true if a trial run must treat `key`, last changed at `revision`, as deleted.  A trial
+ * leaves most keys of a deleted range in place.  So a key counts as deleted if such a range covers
+ * it, unless the transaction itself has written the key. */
 static bool is_hidden(const struct step *step, struct slice key, uint64_t revision)
 {
     const struct program_run *run = step->run;
@@ -339,8 +382,10 @@ static enum err delete_if_covered(const struct step *step, struct slice key)
     return err == ERR_KEY_NOT_FOUND ? OK : err;
 }
 
-/* A trial deletes only the keys that other operations name, or that appends and pops have returned.
- * It hides the rest from lists. */
+/* Stands in for a range delete during a trial run, which only finds out whether the transaction
+ * fails.  Deletes just those keys of the range that other operations name, or that earlier appends
+ * and pops have returned.  Records the range in run->hidden, so that later lists skip its other
+ * keys. */
 static enum err delete_named_keys(const struct step *step)
 {
     struct program_run *run = step->run;
@@ -381,6 +426,8 @@ enum err operation_end_lease(const struct step *step, uint64_t lease)
 
 /* ---- gets */
 
+/* Answers a get with a position in the history instead of the data.  The node that serves the
+ * client then reads the data at that position, so a large read does not delay the log. */
 static enum err defer(const struct step *step)
 {
     uint64_t as_of = step->op->as_of;
@@ -407,7 +454,8 @@ static enum err get(const struct step *step, struct slice key, struct version *v
     return add_value(step, size);
 }
 
-/* The filter of a list or a pop: counts each key that it visits, and skips the hidden ones. */
+/* The filter that mvcc_list calls for each key of a range get or a pop.  Counts the key toward the
+ * transaction's read limit.  In a trial run, skips the keys that an earlier range delete covers. */
 static enum err on_listed_key(const void *arg, struct slice key, struct version *version,
                               enum list_choice *choice)
 {
@@ -415,7 +463,8 @@ static enum err on_listed_key(const void *arg, struct slice key, struct version 
     const struct program_run *run = step->run;
     if (is_hidden(step, key, version->row.at.revision))
         *choice = LIST_SKIP;
-    /* After its last item, a list visits one more key to learn whether there are more. */
+    /* After its last item, a list visits one more key to learn whether the range has more.  It does
+     * not read that key's value. */
     bool reads_value =
         *choice == LIST_ADD && step->op->type == KV_GET && run->page.n < step->op->number;
     work_spend(step->work, run->n_hidden);
@@ -442,8 +491,8 @@ static enum err get_range(const struct step *step)
 
 /* ---- queues */
 
-/* Creates the key `prefix` + `suffix` with the operation's value, and adds it to the result.
- * ERR_CONDITION_FAILED: it exists. */
+/* Creates the key `prefix` + `suffix` with the operation's value, and returns the new key as an
+ * item in the result.  Returns ERR_CONDITION_FAILED if the key exists already. */
 static enum err create(const struct step *step, struct slice prefix, struct slice suffix)
 {
     struct program_run *run = step->run;
@@ -462,7 +511,9 @@ static enum err create(const struct step *step, struct slice prefix, struct slic
         err = set(step, key, NULL, step->op->value);
     if (err != OK)
         return err;
-    *step->result = (struct kv_result){ .type = step->op->type }; /* the item has the numbers */
+    /* Clear the revision and version that `set` has put into the result.  An append or a pop
+     * returns them in the item below instead. */
+    *step->result = (struct kv_result){ .type = step->op->type };
     size_t before = run->values.size;
     kv_page_add(&run->values, &(struct kv_item){ .key = key,
                                                  .revision = run->revision + 1,
@@ -480,8 +531,11 @@ static enum err append(const struct step *step)
     return create(step, step->op->key, slice_text(suffix));
 }
 
-/* Claims or deletes a listed key, and returns it.  ERR_CONDITION_FAILED: it has a claim, or its
- * claim's name would be too long; such a key must not block the queue. */
+/* Takes the job `key` from a queue, and adds it to the result.  If op->to is empty, deletes the
+ * job. Otherwise *claims* the job by creating a key with the job's name under the prefix op->to.
+ *
+ * Returns ERR_CONDITION_FAILED, so that the caller tries the next job, if this job is claimed
+ * already or if the claim's key would be too long. */
 static enum err take(const struct step *step, struct slice key)
 {
     const struct kv_op *op = step->op;
@@ -497,11 +551,15 @@ static enum err take(const struct step *step, struct slice key)
         err = get(step, key, &version);
     if (err == OK && op->to.size == 0)
         delete_key(step, key, &version);
-    step->result->deleted = 0; /* the item says so */
+    /* A pop reports its delete by returning the item, so its result has no count of deleted
+     * keys. */
+    step->result->deleted = 0;
     return err == ERR_KEY_NOT_FOUND ? ERR_CORRUPT : err;
 }
 
-/* Pages double in size while their keys are claimed. */
+/* Runs a KV_POP, which takes the first job of a queue that no worker has claimed.  Usually that is
+ * the first key, so the first page lists only one key.  While all listed keys turn out to be
+ * claimed, each further page is twice as large. */
 static enum err pop(const struct step *step)
 {
     struct program_run *run = step->run;
@@ -522,9 +580,10 @@ static enum err pop(const struct step *step)
     return OK;
 }
 
-/* ---- guards */
+/* ---- guards, the conditions of a transaction */
 
-/* Sets result->holds for one key.  `version` NULL: the key is absent. */
+/* Evaluates the operation's comparison for one key, and stores the outcome in result->holds.
+ * `version` is NULL if the key does not exist. */
 static enum err guard(const struct step *step, struct slice key, struct version *version)
 {
     bool with_value = guard_reads_value(step->op);
@@ -536,7 +595,8 @@ static enum err guard(const struct step *step, struct slice key, struct version 
                      : err;
 }
 
-/* The filter of a comparison: the first key for which it does not hold decides it. */
+/* The filter that mvcc_list calls for each key when a condition must hold for a whole range.  Ends
+ * the scan at the first key for which the condition is false. */
 static enum err on_compared_key(const void *arg, struct slice key, struct version *version,
                                 enum list_choice *choice)
 {
@@ -549,8 +609,9 @@ static enum err on_compared_key(const void *arg, struct slice key, struct versio
     return err;
 }
 
-/* The filter that only counts keys.  A comparison of their number is decided by the first key
- * beyond its operand. */
+/* A filter for mvcc_list that counts the keys of a range in run->range_keys, and lists none.  If
+ * the operation compares that count with a number, the scan ends as soon as the count exceeds the
+ * number, because further keys cannot change the outcome. */
 static enum err on_counted_key(const void *arg, struct slice key, struct version *version,
                                enum list_choice *choice)
 {
@@ -578,7 +639,7 @@ static enum err guard_range(const struct step *step)
     return OK;
 }
 
-/* ---- any operation */
+/* ---- dispatching an operation */
 
 static enum err check_condition(const struct step *step, const struct version *version)
 {

@@ -1,7 +1,9 @@
-/* steps.h - the single operations of a program.
+/* steps.h - runs the individual operations of a transaction, such as a put, a get or a range
+ * delete.
  *
- * Each returns OK, the reason why the program fails, or the store's error.  One that covers a range
- * does a part of it, and leaves run->in_range set if it has to be called again. */
+ * Each function returns OK, the error with which the whole transaction fails, or an error of the
+ * store.  An operation on a range may handle only part of its keys in one call.  It then leaves
+ * run->in_range set, and must be called again. */
 #ifndef STATEMACHINE_TXN_STEPS_H
 #define STATEMACHINE_TXN_STEPS_H
 
@@ -13,24 +15,31 @@
 #include <holdfast/command_result.h>
 #include <holdfast/err.h>
 
+/* One operation, `op`, together with the transaction that it belongs to. */
 struct step {
     struct statemachine *sm;
     struct program_run *run;
     const struct command *command;
     const struct kv_op *op;
-    struct kv_result *result; /* zeroed before the first call, except for its type */
+    /* The operation's result.  Before the first call, all its fields but `type` are zero. */
+    struct kv_result *result;
     uint64_t *work;
 };
 
-/* The first pass, before any change: runs a guard, or counts the keys of a delete. */
+/* Runs an operation's part of the first pass, which precedes all changes.  Evaluates a guard (a
+ * condition).  For a range delete, counts the keys toward the transaction's read limit, so that a
+ * large delete is recognized as expensive before it begins.  Does nothing for other operations. */
 MUST_CHECK enum err operation_plan(const struct step *step);
 MUST_CHECK enum err operation_run(const struct step *step);
-/* Deletes the keys of a lease, like a KV_DELETE of a range. */
+/* Deletes the keys that are bound to `lease`, one page in each call.  The first call checks that
+ * the requester may write all of them. */
 MUST_CHECK enum err operation_end_lease(const struct step *step, uint64_t lease);
 
-/* ---- revert.c: the operation KV_REVERT (command_program.h) */
+/* ---- runs KV_REVERT, which restores keys to the values that they had at an earlier revision. */
 
-/* Like operation_run.  Unless it is a dry run, a trial must have succeeded before. */
+/* Runs or continues a KV_REVERT, and leaves run->in_range set if it must be called again.  A revert
+ * that writes must first have succeeded with run->is_trial set, because only that trial checks its
+ * condition and the space that it needs. */
 MUST_CHECK enum err operation_revert(const struct step *step);
 
 #endif
