@@ -137,9 +137,10 @@ static enum err apply_command(struct statemachine *sm, const struct record *entr
     bool runs = !begins || admit(sm, entry, &command, result);
     enum err err = runs ? dispatch(sm, entry, &command, work, result) : OK;
     spend_on_steps(&command, begins, work);
-    if (err == OK && !is_running(sm))
+    bool has_finished = err == OK && !is_running(sm);
+    if (has_finished)
         charges_end(sm, &command, sm->mvcc.revision != revision, result);
-    if (err == OK && !is_running(sm) && runs && result->err == OK)
+    if (has_finished && runs && result->err == OK)
         leases_touch(sm, &command, result);
     result->needed_bytes = sm->needed_bytes;
     return err;
@@ -187,7 +188,8 @@ enum err statemachine_apply_part(struct statemachine *sm, const struct record *e
                                        .results = sm->results };
     enum err err = apply_entry(sm, entry, work, result, done);
     tables_end_read(&sm->mvcc.tables);
-    sm->failed |= err != OK;
+    if (err != OK)
+        sm->failed = true;
     if (!*done)
         return err;
     sm->applied = entry->index;

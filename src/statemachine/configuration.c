@@ -40,9 +40,27 @@
 static const char ROW[] = "configuration", ROW_FIRST[] = "initial_configuration",
                   ROW_REMOVED[] = "removed", ROW_TIMELINE[] = "timeline";
 
-enum { REMOVED_TEXT_MAX = REMOVED_MAX * 17 + 1 };
+enum {
+    ID_DIGITS = 16,
+    ID_FIELD_SIZE = ID_DIGITS + 1, /* In the row "removed", a space separates the ids. */
+    REMOVED_TEXT_MAX = REMOVED_MAX * ID_FIELD_SIZE + 1,
+};
 
 /* ---- writing the rows */
+
+static const char *role_name(const struct raft_member *member)
+{
+    if (member->leaving)
+        return "leaving";
+    return member->voter ? "voter" : "learner";
+}
+
+static const char *kind_name(const struct raft_members *members)
+{
+    if (members->joint)
+        return "joint";
+    return members->bootstrapping ? "bootstrapping" : "simple";
+}
 
 static int write_member(const struct configuration *configuration, uint32_t i, char *out,
                         size_t capacity)
@@ -54,12 +72,9 @@ static int write_member(const struct configuration *configuration, uint32_t i, c
     if (configuration->replaces[i] != 0)
         snprintf(replaces, sizeof replaces, ",replaces=%016" PRIx64, configuration->replaces[i]);
     return snprintf(out, capacity, "%016" PRIx64 " %s%s%s%s%s%s %s\n", member->id,
-                    member->leaving ? "leaving"
-                    : member->voter ? "voter"
-                                    : "learner",
-                    member->witness ? ",witness" : "", member->old_voter ? ",old" : "",
-                    configuration->stays[i] ? ",stays" : "", replaces, incarnation,
-                    configuration->raft_addr[i]);
+                    role_name(member), member->witness ? ",witness" : "",
+                    member->old_voter ? ",old" : "", configuration->stays[i] ? ",stays" : "",
+                    replaces, incarnation, configuration->raft_addr[i]);
 }
 
 /* Formats `configuration` as text, and stores it in the meta row named `row`.  Returns the text,
@@ -69,10 +84,7 @@ static struct slice put_row(struct statemachine *sm, const char *row, raft_index
 {
     static char text[CONFIGURATION_TEXT_MAX];
     const struct raft_members *members = &configuration->members;
-    int size = snprintf(text, sizeof text, "%" PRIu64 " %s\n", index,
-                        members->joint           ? "joint"
-                        : members->bootstrapping ? "bootstrapping"
-                                                 : "simple");
+    int size = snprintf(text, sizeof text, "%" PRIu64 " %s\n", index, kind_name(members));
     for (uint32_t i = 0; i < members->n; i++)
         size += write_member(configuration, i, text + size, sizeof text - (size_t)size);
     ASSERT(size > 0 && (size_t)size < sizeof text);
@@ -130,6 +142,14 @@ static bool take(const char **at, const char *stop, char end, char *out, size_t 
     return true;
 }
 
+/* Parses a word such as "replaces=0123456789abcdef", where `name` is "replaces=".  Returns false if
+ * the word begins with another name, or if its id is malformed. */
+static bool parse_named_id(const char *word, const char *name, uint64_t *id)
+{
+    size_t size = strlen(name);
+    return strncmp(word, name, size) == 0 && text_read_id(slice_text(word + size), id);
+}
+
 static bool parse_roles(char *text, struct configuration *out, uint32_t i)
 {
     struct raft_member *member = &out->members.at[i];
@@ -147,21 +167,31 @@ static bool parse_roles(char *text, struct configuration *out, uint32_t i)
             member->witness = true;
         else if (strcmp(word, "stays") == 0)
             out->stays[i] = true;
-        else if (strncmp(word, "incarnation=", 12) == 0) {
-            if (!text_read_id(slice_text(word + 12), &member->incarnation))
-                return false;
-        } else if (strncmp(word, "replaces=", 9) != 0 ||
-                   !text_read_id(slice_text(word + 9), &out->replaces[i]))
+        else if (!parse_named_id(word, "incarnation=", &member->incarnation) &&
+                 !parse_named_id(word, "replaces=", &out->replaces[i]))
             return false;
     }
     return true;
+}
+
+/* Parses the line "ID ROLES ADDRESS" at *at into member `i` of `out`, and moves *at past the line.
+ */
+static bool parse_member(const char **at, const char *stop, struct configuration *out, uint32_t i)
+{
+    char id[20], roles[96];
+    if (!take(at, stop, ' ', id, sizeof id) ||
+        !text_read_id(slice_text(id), &out->members.at[i].id))
+        return false;
+    if (!take(at, stop, ' ', roles, sizeof roles) || !parse_roles(roles, out, i))
+        return false;
+    return take(at, stop, '\n', out->raft_addr[i], sizeof out->raft_addr[i]);
 }
 
 static bool parse_configuration(struct slice text, uint16_t version, raft_index *index,
                                 struct configuration *out)
 {
     const char *at = text.data, *stop = at + text.size;
-    char number[24], kind[24], id[20], roles[96];
+    char number[24], kind[24];
     memset(out, 0, sizeof *out);
     if (text.size == 0 || !take(&at, stop, ' ', number, sizeof number) ||
         !take(&at, stop, '\n', kind, sizeof kind) || sscanf(number, "%" SCNu64, index) != 1)
@@ -172,10 +202,7 @@ static bool parse_configuration(struct slice text, uint16_t version, raft_index 
     if (!out->members.joint && !out->members.bootstrapping && strcmp(kind, "simple") != 0)
         return false;
     for (uint32_t i = 0; at < stop; i++) {
-        if (i == MEMBERS_MAX || !take(&at, stop, ' ', id, sizeof id) ||
-            !text_read_id(slice_text(id), &out->members.at[i].id) ||
-            !take(&at, stop, ' ', roles, sizeof roles) || !parse_roles(roles, out, i) ||
-            !take(&at, stop, '\n', out->raft_addr[i], sizeof out->raft_addr[i]))
+        if (i == MEMBERS_MAX || !parse_member(&at, stop, out, i))
             return false;
         out->members.n = i + 1;
     }
@@ -185,11 +212,14 @@ static bool parse_configuration(struct slice text, uint16_t version, raft_index 
 static bool parse_removed(struct statemachine *sm, struct slice text)
 {
     const char *at = text.data;
-    if ((text.size + 1) % 17 != 0 || (text.size + 1) / 17 > REMOVED_MAX)
+    size_t size = text.size + 1; /* No space follows the last id. */
+    if (size % ID_FIELD_SIZE != 0 || size / ID_FIELD_SIZE > REMOVED_MAX)
         return false;
-    for (size_t i = 0; i < text.size; i += 17)
-        if (!text_read_id(slice_of(at + i, 16), &sm->removed[sm->n_removed++]))
+    for (size_t i = 0; i < text.size; i += ID_FIELD_SIZE) {
+        if (!text_read_id(slice_of(at + i, ID_DIGITS), &sm->removed[sm->n_removed]))
             return false;
+        sm->n_removed++;
+    }
     return true;
 }
 
@@ -240,8 +270,10 @@ enum err configuration_load(struct statemachine *sm)
 
 static void remember_removed(struct statemachine *sm, raft_id id)
 {
-    if (sm->n_removed == REMOVED_MAX)
-        memmove(sm->removed, sm->removed + 1, --sm->n_removed * sizeof sm->removed[0]);
+    if (sm->n_removed == REMOVED_MAX) {
+        sm->n_removed--;
+        memmove(sm->removed, sm->removed + 1, sm->n_removed * sizeof sm->removed[0]);
+    }
     sm->removed[sm->n_removed++] = id;
 }
 
@@ -288,7 +320,8 @@ enum err configuration_move(struct statemachine *sm, raft_id id, struct slice ra
         return ERR_BAD_REQUEST;
     if (slice_equal(slice_text(sm->configuration.raft_addr[i]), raft_addr))
         return OK;
-    *(char *)slice_copy(sm->configuration.raft_addr[i], raft_addr) = '\0';
+    slice_copy(sm->configuration.raft_addr[i], raft_addr);
+    sm->configuration.raft_addr[i][raft_addr.size] = '\0';
     put_configuration(sm);
     return OK;
 }

@@ -70,7 +70,9 @@ static int compare_keys(const struct saved_result *a, const struct saved_result 
 
 static int compare_ends(const struct saved_result *a, const struct saved_result *b)
 {
-    return a->end_ms != b->end_ms ? (a->end_ms > b->end_ms ? 1 : -1) : compare_keys(a, b);
+    if (a->end_ms != b->end_ms)
+        return a->end_ms > b->end_ms ? 1 : -1;
+    return compare_keys(a, b);
 }
 
 /* These attributes replace RB_GENERATE_STATIC, which does not compile with libbsd on Linux. */
@@ -248,8 +250,8 @@ bool idempotency_find(struct statemachine *sm, const struct record *entry,
 static void remember(struct statemachine *sm, const struct command_result *result, uint64_t now_ms)
 {
     const struct idempotency *idempotency = &sm->idempotency;
-    struct saved_result *old = find(sm->saved_results, sm->idempotency_owner, idempotency->key),
-                        *new;
+    struct saved_result *old = find(sm->saved_results, sm->idempotency_owner, idempotency->key);
+    struct saved_result *new;
     /* The result is stored already, but the retry may ask to keep it for longer. */
     if (result->replayed) {
         struct idempotency_row row = row_of(old);
@@ -299,10 +301,13 @@ void idempotency_applied(struct statemachine *sm, const struct record *entry,
         saved_result = find(all, sm->idempotency_owner, sm->idempotency.key);
         work_spend(work, WORK_RECORD + saved_result->row->size / WORK_BUFFER_BYTES);
     }
-    for (struct slice key; idempotency_next_done(&sm->idempotency.done, &key);)
-        if (!slice_equal(key, sm->idempotency.key) &&
-            (saved_result = find(all, sm->idempotency_owner, key)) != NULL)
+    for (struct slice key; idempotency_next_done(&sm->idempotency.done, &key);) {
+        if (slice_equal(key, sm->idempotency.key))
+            continue;
+        saved_result = find(all, sm->idempotency_owner, key);
+        if (saved_result != NULL)
             drop(sm, saved_result);
+    }
     sm->idempotency = (struct idempotency){ 0 };
     for (int left = expired_limit(entry); left > 0; left--) {
         saved_result = RB_MIN(results_by_end, &all->by_end);

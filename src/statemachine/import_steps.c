@@ -17,6 +17,7 @@
 #include "mvcc/tables.h"
 #include "statemachine_private.h"
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
 #include <holdfast/command_import.h>
 #include <holdfast/command_lease.h>
@@ -74,8 +75,9 @@ bool statemachine_is_importing(const struct statemachine *sm)
 
 uint64_t statemachine_oldest_changes(const struct statemachine *sm)
 {
-    return sm->mvcc.compacted +
-           (sm->mvcc.compacted > 0 && sm->mvcc.compacted == sm->import.loaded_revision);
+    uint64_t compacted = sm->mvcc.compacted;
+    bool is_imported = compacted > 0 && compacted == sm->import.loaded_revision;
+    return is_imported ? compacted + 1 : compacted;
 }
 
 /* ---- importing one key */
@@ -99,7 +101,9 @@ static void note_change(struct statemachine *sm, struct slice key, const struct 
 
 static uint32_t next_sub(struct statemachine *sm)
 {
-    return (uint32_t)(FIRST_SUB + sm->import.subs_used++);
+    uint32_t sub = (uint32_t)(FIRST_SUB + sm->import.subs_used);
+    sm->import.subs_used++;
+    return sub;
 }
 
 /* Replaces the key by etcd's version in `change`, without making a new revision.  If `change` has
@@ -114,8 +118,10 @@ static enum err load_change(struct statemachine *sm, const struct kv_item *chang
         mvcc_unload(mvcc, change->key, &before.row, next_sub(sm), work);
         note_change(sm, change->key, &before.row, NULL);
     }
-    if (is_store_error(err) || change->version == 0)
-        return is_store_error(err) ? err : OK;
+    if (is_store_error(err))
+        return err;
+    if (change->version == 0)
+        return OK;
     err = mvcc_load(mvcc, change, next_sub(sm), &after, work);
     if (err == OK)
         note_change(sm, change->key, NULL, &after);
@@ -148,7 +154,7 @@ static enum err append_change(struct statemachine *sm, const struct kv_item *cha
 
 static void compact_all(struct statemachine *sm, uint64_t revision, uint64_t time_ms)
 {
-    mvcc_jump(&sm->mvcc, revision > sm->mvcc.revision ? revision : sm->mvcc.revision, time_ms);
+    mvcc_jump(&sm->mvcc, max_u64(revision, sm->mvcc.revision), time_ms);
     sm->import.loaded_revision = sm->mvcc.revision;
     sm->import.is_exact = false;
 }
@@ -228,7 +234,10 @@ static enum err check(const struct statemachine *sm, const struct import_step *s
     if ((adds || action == IMPORT_FINISH) &&
         statemachine_count_leases(sm, &(uint64_t){ 0 }) > LEASES_MAX)
         return ERR_TOO_LARGE;
-    return sm->import.subs_used + 2 * IMPORT_ITEMS_MAX >= FIRST_SUB ? ERR_TOO_LARGE : OK;
+    /* Each imported key may insert two changes: a delete of its old version, and the new version.
+     */
+    enum { SUBS_PER_STEP_MAX = 2 * IMPORT_ITEMS_MAX };
+    return sm->import.subs_used + SUBS_PER_STEP_MAX >= FIRST_SUB ? ERR_TOO_LARGE : OK;
 }
 
 static enum err run(struct statemachine *sm, const struct import_step *step, uint64_t time_ms,
@@ -240,7 +249,8 @@ static enum err run(struct statemachine *sm, const struct import_step *step, uin
     case IMPORT_BEGIN:
         if (!statemachine_is_importing(sm))
             import->digest = 0;
-        import->is_exact &= statemachine_is_importing(sm) && import->source == step->source;
+        if (!statemachine_is_importing(sm) || import->source != step->source)
+            import->is_exact = false;
         import->session = step->session;
         import->source = step->source;
         return OK;

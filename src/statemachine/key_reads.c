@@ -137,7 +137,8 @@ enum err statemachine_lease_keys(struct statemachine *sm, uint64_t id, struct sl
 enum err statemachine_authorize_lease(struct statemachine *sm, uint64_t id, uint64_t token,
                                       enum auth_access access, uint64_t *work)
 {
-    return end_read(sm, leases_authorize(sm, id, token, access, work, &(int64_t){ INT64_MAX }));
+    int64_t unlimited_reads = INT64_MAX;
+    return end_read(sm, leases_authorize(sm, id, token, access, work, &unlimited_reads));
 }
 
 /* ---- times */

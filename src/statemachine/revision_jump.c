@@ -44,10 +44,15 @@ uint64_t jump_target(const struct jump *jump, enum jump_fault *fault)
     uint64_t lead = excess(jump->latest.revision, then);
     uint64_t target = revision_clock(jump->now_ms) + lead + 1;
     bool is_behind = jump->now_ms < jump->latest.time_ms || jump->now_ms < EPOCH_MS;
-    *fault = is_behind ? JUMP_CLOCK_BEHIND : target > JUMP_REVISION_MAX ? JUMP_TOO_HIGH : JUMP_SAFE;
+    if (is_behind)
+        *fault = JUMP_CLOCK_BEHIND;
+    else if (target > JUMP_REVISION_MAX)
+        *fault = JUMP_TOO_HIGH;
+    else
+        *fault = JUMP_SAFE;
     if (*fault != JUMP_SAFE)
         target = jump->latest.revision + STEP_WITHOUT_CLOCK;
-    return target > jump->min_revision ? target : jump->min_revision;
+    return max_u64(target, jump->min_revision);
 }
 
 /* ---- jumping */

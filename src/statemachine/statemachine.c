@@ -138,13 +138,15 @@ static enum err load_meta(struct statemachine *sm)
         enum err err = tables_get_number(&sm->mvcc.tables, NUMBERS[i].name, number_at(sm, i));
         if (err != OK && err != ERR_NOT_FOUND)
             return err;
-        found += err == OK;
+        if (err == OK)
+            found++;
     }
     if (found == 0)
         return OK;
-    if (found != META_NUMBERS || mvcc->revision == 0 || mvcc->revision > INT64_MAX ||
-        mvcc->swept > mvcc->horizon || mvcc->horizon > mvcc->compacted ||
-        mvcc->compacted > mvcc->revision)
+    bool is_revision_valid = mvcc->revision > 0 && mvcc->revision <= INT64_MAX;
+    bool are_in_order = mvcc->swept <= mvcc->horizon && mvcc->horizon <= mvcc->compacted &&
+                        mvcc->compacted <= mvcc->revision;
+    if (found != META_NUMBERS || !is_revision_valid || !are_in_order)
         return ERR_CORRUPT;
     enum err err = get_sum(sm, DIGEST_ROW, sm->applied_keys, &sm->applied_sum);
     if (err == OK)
@@ -233,7 +235,8 @@ enum err statemachine_new(struct state_store *store, struct statemachine **out)
      * stored checksum is right.  After a flush in the middle of an entry, the counters include part
      * of that entry.  After a restore, the configuration that the checksum covers has been
      * removed. */
-    if (sm->mvcc.unfinished_changes == 0 && (sm->configuration_index != 0 || sm->applied == 0))
+    bool is_restored = sm->configuration_index == 0 && sm->applied != 0;
+    if (sm->mvcc.unfinished_changes == 0 && !is_restored)
         sm->meta_digest = meta_digest_of(sm);
     if (err != OK) {
         statemachine_free(sm);
@@ -272,7 +275,8 @@ raft_term statemachine_applied_term(const struct statemachine *sm)
 
 raft_index statemachine_readable(const struct statemachine *sm)
 {
-    return sm->applied + (mvcc_readable_revision(&sm->mvcc) > sm->mvcc.revision);
+    bool shows_next_entry = mvcc_readable_revision(&sm->mvcc) > sm->mvcc.revision;
+    return shows_next_entry ? sm->applied + 1 : sm->applied;
 }
 
 uint64_t statemachine_applied_revision(const struct statemachine *sm)
@@ -288,9 +292,10 @@ uint64_t statemachine_keys(const struct statemachine *sm)
 uint64_t statemachine_digest(const struct statemachine *sm)
 {
     const struct mvcc *mvcc = &sm->mvcc;
-    return state_digest(mvcc->unfinished_changes > 0 ? sm->applied_sum : mvcc->tables.sum,
-                        mvcc->revision, mvcc->compacted, statemachine_keys(sm)) +
-           sm->meta_digest;
+    uint64_t rows_sum = mvcc->unfinished_changes > 0 ? sm->applied_sum : mvcc->tables.sum;
+    uint64_t tables_digest =
+        state_digest(rows_sum, mvcc->revision, mvcc->compacted, statemachine_keys(sm));
+    return tables_digest + sm->meta_digest;
 }
 
 void statemachine_buffer_usage(const struct statemachine *sm, struct buffer_usage *open,
@@ -320,7 +325,8 @@ uint64_t statemachine_swept(const struct statemachine *sm)
  * no flush. */
 uint64_t statemachine_durable_swept(const struct statemachine *sm)
 {
-    return sm->mvcc.tables.open.n == 0 && !sm->is_flushing ? sm->mvcc.swept : sm->durable_swept;
+    bool is_all_flushed = sm->mvcc.tables.open.n == 0 && !sm->is_flushing;
+    return is_all_flushed ? sm->mvcc.swept : sm->durable_swept;
 }
 
 uint64_t statemachine_last_backup_ms(const struct statemachine *sm)
@@ -346,7 +352,11 @@ bool statemachine_unsaved(const struct statemachine *sm)
 
 bool statemachine_urgent(const struct statemachine *sm)
 {
-    return sm->divergence_unsaved || sm->urgent || sm->mvcc.wasted_work > PROGRAM_READ_MAX / 10;
+    /* Stepping over deleted keys in the write buffer does not count toward a transaction's read
+     * limit. A flush removes those keys, so ask for one long before their cost approaches that
+     * limit. */
+    enum { WASTED_WORK_MAX = PROGRAM_READ_MAX / 10 };
+    return sm->divergence_unsaved || sm->urgent || sm->mvcc.wasted_work > WASTED_WORK_MAX;
 }
 
 enum state_divergence statemachine_divergence(const struct statemachine *sm)

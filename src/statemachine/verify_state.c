@@ -123,7 +123,9 @@ static enum err check_deleted(void *arg, struct slice key, struct slice row)
         return ERR_CORRUPT;
     check->links -= target_checksum(check, key, at, false);
     enum err err = tables_get(&check->sm->mvcc.tables, TABLE_KEYS, key, &row);
-    return err == ERR_NOT_FOUND ? OK : err == OK ? ERR_CORRUPT : err;
+    if (err == OK) /* A key must not be listed both as deleted and as existing. */
+        return ERR_CORRUPT;
+    return err == ERR_NOT_FOUND ? OK : err;
 }
 
 static enum err check_shortcut(void *arg, struct slice key, struct slice row)
@@ -199,9 +201,12 @@ enum err statemachine_verify(struct statemachine *sm)
     tables_end_read(&mvcc->tables);
     uint64_t leased_keys;
     statemachine_count_leases(sm, &leased_keys);
-    bool agree = check.sum == mvcc->tables.sum && check.keys == mvcc->keys &&
-                 check.data_bytes == mvcc->data_bytes && check.prepaid == mvcc->prepaid &&
-                 check.offset == mvcc->offset && check.bindings == 0 &&
-                 check.leased_keys == leased_keys && check.links == 0 && check.shortcuts == 0;
-    return err != OK || agree ? err : ERR_CORRUPT;
+    bool totals_agree = check.sum == mvcc->tables.sum && check.keys == mvcc->keys &&
+                        check.data_bytes == mvcc->data_bytes && check.prepaid == mvcc->prepaid;
+    bool leases_agree = check.bindings == 0 && check.leased_keys == leased_keys;
+    bool history_is_intact =
+        check.offset == mvcc->offset && check.links == 0 && check.shortcuts == 0;
+    if (err != OK)
+        return err;
+    return totals_agree && leases_agree && history_is_intact ? OK : ERR_CORRUPT;
 }

@@ -292,7 +292,8 @@ static bool keep_role(struct identities *all, struct slice row)
         forget_rights_from_role(all, role->role.name);
         free_role(all->roles[i]);
     } else {
-        memmove(&all->roles[i + 1], &all->roles[i], (all->n_roles++ - i) * sizeof all->roles[0]);
+        memmove(&all->roles[i + 1], &all->roles[i], (all->n_roles - i) * sizeof all->roles[0]);
+        all->n_roles++;
     }
     all->roles[i] = role;
     return true;
@@ -492,8 +493,10 @@ static enum err edit_role(struct statemachine *sm, const struct auth_edit *edit,
     struct identities *all = sm->identities;
     bool found;
     uint32_t i = role_index(all, edit->role, &found);
-    if (found == (edit->kind == EDIT_ADD_ROLE))
-        return found ? ERR_CONDITION_FAILED : ERR_NO_ROLE;
+    if (found && edit->kind == EDIT_ADD_ROLE)
+        return ERR_CONDITION_FAILED;
+    if (!found && edit->kind != EDIT_ADD_ROLE)
+        return ERR_NO_ROLE;
     struct auth_role role = found ? all->roles[i]->role : (struct auth_role){ .name = edit->role };
     enum err err = found ? auth_edit_role(&role, edit) : OK;
     if (err != OK)
@@ -568,7 +571,7 @@ void auth_store_apply(struct statemachine *sm, const struct record *entry,
     default:
         return;
     }
-    result->n = result->err == OK;
+    result->n = result->err == OK ? 1 : 0;
     /* Subtract the command's cost from the time budget.  Most of these commands look at every
      * token, and deleting a role may rewrite the row of every token. */
     uint64_t changed_rows = sm->identities->changes - changes_before;
@@ -605,11 +608,12 @@ bool statemachine_identify(const struct statemachine *sm, const struct credentia
         token = token_by_id(all, credential->id);
         /* Compare the secrets even if the token is unknown, so that the response time does not
          * reveal which token ids exist. */
-        bool same =
-            auth_same_digest((token != NULL ? token : &no_token)->token.digest, credential->digest);
-        valid = (same || credential->is_confirmed) && token != NULL &&
-                credential->kind == CREDENTIAL_TOKEN && !token->token.certificate &&
-                (name.size == 0 || slice_equal(name, token->token.name));
+        const struct auth_token *stored = token != NULL ? &token->token : &no_token.token;
+        bool is_secret_right = auth_same_digest(stored->digest, credential->digest);
+        bool is_name_right = name.size == 0 || slice_equal(name, stored->name);
+        bool uses_secret = credential->kind == CREDENTIAL_TOKEN && !stored->certificate;
+        valid = token != NULL && uses_secret && is_name_right &&
+                (is_secret_right || credential->is_confirmed);
     }
     if (!valid || has_expired(&token->token, all->clock_ms))
         return false;
@@ -660,9 +664,9 @@ static bool may_op(const struct auth_rights *rights, const struct kv_op *op)
     if (op->type == KV_POP && op->to.size > 0 &&
         !may_op(rights, &(struct kv_op){ .type = KV_POP, .scope = SCOPE_PREFIX, .key = op->to }))
         return false;
-    bool reveals = op->type == KV_ADD || op->type == KV_POP || op->type == KV_REVERT ||
-                   op->condition != CONDITION_NONE;
-    if (reveals && !may_access(rights, ACCESS_READ, op))
+    bool reveals_data = op->type == KV_ADD || op->type == KV_POP || op->type == KV_REVERT ||
+                        op->condition != CONDITION_NONE;
+    if (reveals_data && !may_access(rights, ACCESS_READ, op))
         return false;
     return may_access(rights, writes ? ACCESS_WRITE : ACCESS_READ, op);
 }
@@ -703,11 +707,10 @@ enum err auth_store_authorize(const struct statemachine *sm, uint64_t time_ms,
         return ERR_FORBIDDEN;
     if (command->type == COMMAND_BACKUP_VERIFIED)
         return auth_allows_areas(rights, AREA_BACKUP) ? OK : ERR_FORBIDDEN;
-    if (command->type == COMMAND_IMPORT)
-        return auth_allows_areas(rights, AREA_OPERATE) &&
-                       auth_allows_prefix(rights, ACCESS_WRITE, NO_ROW)
-                   ? OK
-                   : ERR_FORBIDDEN;
+    if (command->type == COMMAND_IMPORT) {
+        bool may_write_all_keys = auth_allows_prefix(rights, ACCESS_WRITE, NO_ROW);
+        return auth_allows_areas(rights, AREA_OPERATE) && may_write_all_keys ? OK : ERR_FORBIDDEN;
+    }
     if (command->type == COMMAND_COMPACT)
         return auth_allows_areas(rights, AREA_OPERATE) ? OK : ERR_FORBIDDEN;
     if (command->type != COMMAND_PROGRAM)

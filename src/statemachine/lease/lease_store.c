@@ -172,7 +172,8 @@ static void keep(struct leases *leases, const struct lease *lease)
     if (is_unused(stored))
         RB_INSERT(unused_leases, &leases->unused, stored);
     leases->n++;
-    leases->n_new += lease->renewal == LEASE_NEW;
+    if (lease->renewal == LEASE_NEW)
+        leases->n_new++;
     leases->n_keys += lease->n_keys;
     budget_add(&leases->budget, CLIENT_IDENTITY | lease->info.owner, 1);
 }
@@ -180,7 +181,8 @@ static void keep(struct leases *leases, const struct lease *lease)
 static void forget(struct leases *leases, struct stored_lease *stored)
 {
     leases->n--;
-    leases->n_new -= stored->lease.renewal == LEASE_NEW;
+    if (stored->lease.renewal == LEASE_NEW)
+        leases->n_new--;
     leases->n_keys -= stored->lease.n_keys;
     budget_add(&leases->budget, CLIENT_IDENTITY | stored->lease.info.owner, -1);
     RB_REMOVE(leases_by_id, &leases->all, stored);
@@ -309,7 +311,8 @@ enum err leases_authorize(struct statemachine *sm, uint64_t id, uint64_t token,
     do {
         uint64_t amount = WORK_LOOKUP + WORK_PERMISSION + key_extra_work(key);
         work_spend(work, amount);
-        if ((*read_left -= (int64_t)amount) < 0)
+        *read_left -= (int64_t)amount;
+        if (*read_left < 0)
             return ERR_TOO_LARGE;
         enum err err = seek_key(sm, id, &key, buf, work);
         if (err != OK || key.size == 0)
@@ -397,14 +400,15 @@ void leases_applied(struct statemachine *sm, uint64_t *work)
 static enum err list_walked(struct mvcc *mvcc, struct walk *walk, size_t bytes_max,
                             struct list_result *result, uint64_t *work)
 {
+    enum { WORK_LEASE_KEY = 2 };
     while (!walk->ended) {
         if (walk->key.size <= LEASE_ID_SIZE || walk->key.size > LEASE_ID_SIZE + KEY_SIZE_MAX)
             return ERR_CORRUPT;
         const struct kv_item item = { .key = slice_of((const char *)walk->key.data + LEASE_ID_SIZE,
                                                       walk->key.size - LEASE_ID_SIZE) };
-        if (!walk->is_tombstone && result->n > 0 &&
-            (result->n == PAGE_KEYS_MAX ||
-             result->items.size + KV_ITEM_OVERHEAD + item.key.size > bytes_max)) {
+        size_t size_with_item = result->items.size + KV_ITEM_OVERHEAD + item.key.size;
+        bool is_full = result->n == PAGE_KEYS_MAX || size_with_item > bytes_max;
+        if (!walk->is_tombstone && result->n > 0 && is_full) {
             list_result_end_with_more(result);
             return OK;
         }
@@ -413,7 +417,8 @@ static enum err list_walked(struct mvcc *mvcc, struct walk *walk, size_t bytes_m
             result->n++;
         }
         enum err err = walk_next(walk);
-        mvcc_spend(mvcc, work, 2 + key_extra_work(item.key) + item.key.size / WORK_READ_BYTES);
+        mvcc_spend(mvcc, work,
+                   WORK_LEASE_KEY + key_extra_work(item.key) + item.key.size / WORK_READ_BYTES);
         if (err != OK || (*work == 0 && !walk->ended)) {
             list_result_set_last(result, item.key);
             return err;
@@ -510,7 +515,8 @@ static void set_renewal(struct statemachine *sm, struct stored_lease *stored, ui
 {
     const struct lease before = stored->lease;
     RB_REMOVE(leases_by_renewal, &sm->leases->by_renewal, stored);
-    sm->leases->n_new -= before.renewal == LEASE_NEW;
+    if (before.renewal == LEASE_NEW)
+        sm->leases->n_new--;
     stored->lease.renewal = renewal;
     stored->lease.silent_since_ms = silent_since_ms;
     RB_INSERT(leases_by_renewal, &sm->leases->by_renewal, stored);
@@ -565,12 +571,17 @@ void leases_advance_clock(struct statemachine *sm, const struct command *command
 {
     unsigned char key[LEASE_ID_SIZE], old[8], row[8];
     uint64_t clock_ms = sm->leases->clock_ms;
-    struct stored_lease *stored, *next = first_renewed(sm, LEASE_NEW);
+    struct stored_lease *next = first_renewed(sm, LEASE_NEW);
     int n = 0;
-    for (; n < TIMED_PER_ENTRY && (stored = first_untimed(sm, sm->term)) != NULL; n++)
+    for (; n < TIMED_PER_ENTRY; n++) {
+        struct stored_lease *stored = first_untimed(sm, sm->term);
+        if (stored == NULL)
+            break;
         set_renewal(sm, stored, LEASE_TIMED, clock_ms);
+    }
     sm->leases->clock_ms += command->elapsed_ms;
-    for (; n < TIMED_PER_ENTRY && (stored = next) != NULL; n++) {
+    for (; n < TIMED_PER_ENTRY && next != NULL; n++) {
+        struct stored_lease *stored = next;
         next = RB_NEXT(leases_by_renewal, &sm->leases->by_renewal, stored);
         if (stored->lease.info.granted <= command->granted_up_to)
             set_renewal(sm, stored, LEASE_TIMED, sm->leases->clock_ms);
@@ -659,8 +670,8 @@ static enum err load_one(void *arg, struct slice key, struct slice row)
 {
     struct leases *leases = arg;
     struct lease lease;
-    if (key.size == LEASE_ID_SIZE && big_endian_get(key.data, LEASE_ID_SIZE) == 0 &&
-        row.size == 8) {
+    bool is_clock_key = key.size == LEASE_ID_SIZE && big_endian_get(key.data, LEASE_ID_SIZE) == 0;
+    if (is_clock_key && row.size == sizeof leases->clock_ms) {
         leases->clock_ms = little_endian_get(row.data, 8);
         return OK;
     }

@@ -51,8 +51,8 @@ static enum err read_walked(struct mvcc *mvcc, struct walk *walk, const struct c
     uint64_t work_kept = query->work_max > 0 ? excess(*work, query->work_max) : 0;
     struct pattern buf;
     const struct pattern *pattern = mvcc_compile(query->match, &buf, work);
-    enum err err;
-    while ((err = walk_skip_tombstones(walk)) == OK && !walk->ended) {
+    enum err err = walk_skip_tombstones(walk);
+    while (err == OK && !walk->ended) {
         struct change_row row;
         if (!change_row_decode(walk->key, walk->row, &row))
             return ERR_CORRUPT;
@@ -61,10 +61,11 @@ static enum err read_walked(struct mvcc *mvcc, struct walk *walk, const struct c
              * after mvcc->horizon, so the store is damaged. */
             return ERR_CORRUPT;
         next_offset = row.offset + change_row_weight(&row);
-        bool has_enough =
-            row.at.revision == revision
-                ? examined >= query->revision_bytes_max
-                : revision != 0 && (*work <= work_kept || out->size >= query->bytes_max);
+        bool has_enough = false;
+        if (row.at.revision == revision)
+            has_enough = examined >= query->revision_bytes_max;
+        else if (revision != 0)
+            has_enough = *work <= work_kept || out->size >= query->bytes_max;
         if (has_enough) {
             *at = row.at;
             return OK;
@@ -83,8 +84,10 @@ static enum err read_walked(struct mvcc *mvcc, struct walk *walk, const struct c
                    WORK_CHANGE + walk->row.size / WORK_READ_BYTES + steps / WORK_MATCH_STEPS);
         if (is_wanted)
             err = add_change(mvcc, query, &row, out, &examined, work);
-        if (err != OK || (err = walk_next(walk)) != OK)
-            return err;
+        if (err == OK)
+            err = walk_next(walk);
+        if (err == OK)
+            err = walk_skip_tombstones(walk);
     }
     if (err == OK)
         *at = kv_view_at(mvcc->revision);

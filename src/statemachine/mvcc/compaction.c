@@ -24,6 +24,7 @@
 #include "tables.h"
 #include "write_buffer.h"
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/kv.h>
@@ -40,6 +41,8 @@ enum {
     /* The queue of obsolete changes holds at most this many, which take 4 MiB.  When it is full,
      * the oldest are deleted before the scan continues. */
     SWEEP_QUEUE_MAX = 256 * 1024,
+    /* A compacted delete makes two rows obsolete: the version that it deleted, and its own. */
+    QUEUED_PER_CHANGE_MAX = 2,
 };
 
 /* ---- the queue of obsolete changes
@@ -58,22 +61,33 @@ static void sweep_queue_push(struct sweep_queue *queue, struct obsolete_change c
         queue->capacity = queue->capacity > 0 ? 2 * queue->capacity : 256;
         queue->heap = memory_grow(queue->heap, queue->capacity, sizeof *queue->heap);
     }
-    size_t at = queue->n++;
-    for (; at > 0 && is_older(&change, &queue->heap[(at - 1) / 2]); at = (at - 1) / 2)
-        queue->heap[at] = queue->heap[(at - 1) / 2];
+    size_t at = queue->n;
+    queue->n++;
+    while (at > 0) {
+        size_t parent = (at - 1) / 2;
+        if (!is_older(&change, &queue->heap[parent]))
+            break;
+        queue->heap[at] = queue->heap[parent];
+        at = parent;
+    }
     queue->heap[at] = change;
 }
 
 static struct obsolete_change sweep_queue_pop(struct sweep_queue *queue)
 {
     ASSERT(queue->n > 0);
-    struct obsolete_change *heap = queue->heap, oldest = heap[0], last = heap[--queue->n];
+    queue->n--;
+    struct obsolete_change *heap = queue->heap;
+    struct obsolete_change oldest = heap[0], last = heap[queue->n];
     size_t at = 0;
-    for (size_t child = 1; child < queue->n; at = child, child = 2 * at + 1) {
-        child += child + 1 < queue->n && is_older(&heap[child + 1], &heap[child]);
+    while (2 * at + 1 < queue->n) {
+        size_t child = 2 * at + 1;
+        if (child + 1 < queue->n && is_older(&heap[child + 1], &heap[child]))
+            child++;
         if (!is_older(&heap[child], &last))
             break;
         heap[at] = heap[child];
+        at = child;
     }
     heap[at] = last;
     return oldest;
@@ -187,7 +201,8 @@ static enum err is_expendable(struct mvcc *mvcc, uint64_t revision, uint64_t byt
 enum err mvcc_find_compaction(struct mvcc *mvcc, uint64_t bytes, uint64_t time_ms,
                               uint64_t *revision)
 {
-    uint64_t low = mvcc->compacted > 0 ? mvcc->compacted + 1 : 2, high = mvcc->revision + 1;
+    uint64_t low = mvcc_oldest(mvcc).revision + 1;
+    uint64_t high = mvcc->revision + 1;
     *revision = mvcc->compacted;
     /* This binary search tries the oldest candidate first, instead of the middle one.  Usually even
      * that revision must be kept, which ends the search after one step. */
@@ -213,7 +228,7 @@ enum err mvcc_find_compaction(struct mvcc *mvcc, uint64_t bytes, uint64_t time_m
 void mvcc_begin_sweep(struct mvcc *mvcc, uint64_t revision)
 {
     ASSERT(mvcc->swept == mvcc->horizon);
-    revision = revision < mvcc->compacted ? revision : mvcc->compacted;
+    revision = min_u64(revision, mvcc->compacted);
     if (revision <= mvcc->horizon)
         return;
     mvcc->horizon = revision;
@@ -307,8 +322,10 @@ static enum err step(struct mvcc *mvcc, struct walk *walk, uint64_t *work)
 {
     mvcc_spend(mvcc, work, 1);
     enum err err = walk->is_tombstone ? OK : sweep_change(mvcc, walk, work);
-    if (err != OK || !position_decode(walk->key, &mvcc->sweep_at))
-        return err != OK ? err : ERR_CORRUPT;
+    if (err != OK)
+        return err;
+    if (!position_decode(walk->key, &mvcc->sweep_at))
+        return ERR_CORRUPT;
     mvcc->sweep_at.sub++;
     return walk_next(walk);
 }
@@ -322,9 +339,13 @@ enum err mvcc_sweep(struct mvcc *mvcc, uint64_t *work)
     if (mvcc->swept == mvcc->horizon)
         return OK;
     enum err err = walk_open(&walk, &mvcc->tables, TABLE_REVISIONS, &range);
-    while (err == OK && *work > 0 && (!walk.ended || mvcc->obsolete.n > 0))
-        err = walk.ended || mvcc->obsolete.n >= SWEEP_QUEUE_MAX - 1 ? delete_oldest(mvcc, work)
-                                                                    : step(mvcc, &walk, work);
+    while (err == OK && *work > 0 && (!walk.ended || mvcc->obsolete.n > 0)) {
+        bool has_room = mvcc->obsolete.n + QUEUED_PER_CHANGE_MAX <= SWEEP_QUEUE_MAX;
+        if (!walk.ended && has_room)
+            err = step(mvcc, &walk, work);
+        else
+            err = delete_oldest(mvcc, work);
+    }
     if (err == OK && walk.ended && mvcc->obsolete.n == 0) {
         mvcc->swept = mvcc->horizon;
         sweep_queue_clear(&mvcc->obsolete);

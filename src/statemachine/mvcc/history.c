@@ -51,7 +51,8 @@ static void add_change(struct reading *reading, const struct change_row *row)
         result->times_ms = memory_new_array(query->limit, sizeof *result->times_ms);
     kv_page_add_change(&result->changes, &change);
     work_spend(reading->work, size / WORK_READ_BYTES);
-    result->times_ms[result->n++] = row->time_ms;
+    result->times_ms[result->n] = row->time_ms;
+    result->n++;
     result->before = row->at;
 }
 
@@ -123,7 +124,10 @@ static enum err read_walked(struct reading *reading, struct walk *walk)
             return err;
         if (!position_decode(walk->key, &result->before))
             return ERR_CORRUPT;
-        if (*reading->work == 0 || (err = walk_next(walk)) != OK)
+        if (*reading->work == 0)
+            return OK;
+        err = walk_next(walk);
+        if (err != OK)
             return err;
     }
     result->complete = true;

@@ -43,9 +43,12 @@ static struct key_gap *find_gap(struct key_gaps *gaps, struct slice key)
 {
     struct key_gap *last = NULL;
     for (struct key_gap *gap = RB_ROOT(gaps); gap != NULL;) {
-        bool begins_later = slice_compare(gap->after, key) > 0;
-        last = begins_later ? last : gap;
-        gap = begins_later ? RB_LEFT(gap, link) : RB_RIGHT(gap, link);
+        if (slice_compare(gap->after, key) > 0) {
+            gap = RB_LEFT(gap, link);
+        } else {
+            last = gap;
+            gap = RB_RIGHT(gap, link);
+        }
     }
     return last != NULL && slice_compare(key, blob_slice(last->end)) < 0 ? last : NULL;
 }
@@ -62,12 +65,15 @@ void key_gaps_add(struct key_gaps *gaps, struct slice after, struct slice end)
 {
     if (slice_compare(after, end) >= 0)
         return;
-    struct key_gap *gap = find_gap(gaps, after), *next;
+    struct key_gap *gap = find_gap(gaps, after);
     if (gap == NULL)
         gap = insert_gap(gaps, blob_copy(after), blob_copy(end));
     extend_gap(gap, end);
-    while ((next = RB_NEXT(key_gaps, gaps, gap)) != NULL &&
-           slice_compare(next->after, blob_slice(gap->end)) < 0) {
+    for (;;) {
+        struct key_gap *next = RB_NEXT(key_gaps, gaps, gap);
+        bool overlaps = next != NULL && slice_compare(next->after, blob_slice(gap->end)) < 0;
+        if (!overlaps)
+            return;
         extend_gap(gap, blob_slice(next->end));
         remove_gap(gaps, next);
     }

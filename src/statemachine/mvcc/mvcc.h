@@ -172,7 +172,8 @@ static inline const struct pattern *mvcc_compile(struct slice match, struct patt
 static inline void mvcc_spend_step(struct mvcc *mvcc, const struct walk *walk, uint64_t *work)
 {
     uint64_t amount = 1 + key_extra_work(walk->key);
-    mvcc->wasted_work += walk->is_tombstone ? amount : 0;
+    if (walk->is_tombstone)
+        mvcc->wasted_work += amount;
     mvcc_spend(mvcc, work, amount);
 }
 
@@ -187,7 +188,8 @@ static inline struct kv_position mvcc_end(const struct mvcc *mvcc)
  * that remains of it is a large delete whose keys reads can skip (mvcc_publish_range_delete). */
 static inline uint64_t mvcc_readable_revision(const struct mvcc *mvcc)
 {
-    return mvcc->revision + (mvcc->deleting_lower != NULL || mvcc->ending_lease != 0);
+    bool is_published = mvcc->deleting_lower != NULL || mvcc->ending_lease != 0;
+    return is_published ? mvcc->revision + 1 : mvcc->revision;
 }
 
 /* ---- finds the version that one key has at a position in the history.

@@ -70,8 +70,10 @@ void list_result_clear(struct list_result *result)
 void list_result_continue(struct list_result *result)
 {
     result->items.size = 0;
-    result->n = result->unchanged = 0;
-    result->complete = result->more = false;
+    result->n = 0;
+    result->unchanged = 0;
+    result->complete = false;
+    result->more = false;
 }
 
 void list_result_set_last(struct list_result *result, struct slice key)
@@ -152,8 +154,9 @@ static enum err prefetch_values(struct listing *listing, struct slice key)
      * needed. */
     if (listing->pattern != NULL || query->delimiter.size > 0)
         return OK;
-    return mvcc_prefetch_values(listing->mvcc, listing->live.range, key,
-                                query->limit >= n ? MIN(n, query->limit - n) : n, listing->work);
+    if (query->limit >= n)
+        n = MIN(n, query->limit - n);
+    return mvcc_prefetch_values(listing->mvcc, listing->live.range, key, n, listing->work);
 }
 
 static enum err add_to_page(struct listing *listing, struct slice key, struct version *version)
@@ -177,7 +180,8 @@ static enum err add_to_page(struct listing *listing, struct slice key, struct ve
     work_spend(listing->work, item.value.size / WORK_READ_BYTES);
     tables_release(&listing->mvcc->tables, mark);
     listing->result->n++;
-    return listing->mvcc->tables.store->waited_us > waited_us ? prefetch_values(listing, key) : OK;
+    bool has_waited_for_disk = listing->mvcc->tables.store->waited_us > waited_us;
+    return has_waited_for_disk ? prefetch_values(listing, key) : OK;
 }
 
 static enum err add_item(struct listing *listing, struct slice key, struct version *version)
@@ -206,8 +210,10 @@ static enum err add_if_changed(struct listing *listing, struct slice key,
     bool changed = !kv_position_before(row->at, listing->view) ||
                    mvcc_is_in_deleting_range(mvcc, latest, key) ||
                    mvcc_has_ending_lease(mvcc, latest, row);
-    listing->result->unchanged += !changed;
-    return changed ? add_item(listing, key, &(struct version){ 0 }) : OK;
+    if (changed)
+        return add_item(listing, key, &(struct version){ 0 });
+    listing->result->unchanged++;
+    return OK;
 }
 
 /* Adds or counts a key that exists at the listed revision.  If the query has a delimiter and the
@@ -250,8 +256,9 @@ static enum err visit(struct listing *listing, const struct walk *walk)
         listing->result->n++;
         return OK;
     }
-    if (walk->key.size > KEY_SIZE_MAX || !(is_live ? index_row_decode(walk->row, &version.row)
-                                                   : position_decode(walk->row, &version.row.at)))
+    bool is_row_valid = is_live ? index_row_decode(walk->row, &version.row)
+                                : position_decode(walk->row, &version.row.at);
+    if (walk->key.size > KEY_SIZE_MAX || !is_row_valid)
         return ERR_CORRUPT;
     work_spend(listing->work, WORK_ITEM + walk->key.size / WORK_READ_BYTES);
     if (mvcc_has_ending_lease(listing->mvcc, listing->view, &version.row))
@@ -275,10 +282,13 @@ static enum err visit(struct listing *listing, const struct walk *walk)
  * the two tables, that key is then only a tombstone in the write buffer. */
 static int merge_order(const struct listing *listing)
 {
-    if (listing->deleted.ended || listing->live.ended)
-        return listing->deleted.ended ? -1 : 1;
-    int order = slice_compare(listing->live.key, listing->deleted.key);
-    return listing->query->descending ? (order < 0) - (order > 0) : order;
+    if (listing->deleted.ended)
+        return -1;
+    if (listing->live.ended)
+        return 1;
+    if (listing->query->descending)
+        return slice_compare(listing->deleted.key, listing->live.key);
+    return slice_compare(listing->live.key, listing->deleted.key);
 }
 
 /* Speeds up a count of the latest revision by advancing over many keys at once.  This is possible
@@ -319,10 +329,13 @@ static enum err merge(struct listing *listing)
             err = mvcc_pass_tombstones(listing->mvcc, live, listing->work);
         if (err == OK && live->ended && deleted->ended)
             break;
-        if (err != OK || (err = count_many(listing)) != OK)
+        if (err == OK)
+            err = count_many(listing);
+        if (err != OK)
             return err;
         int order = merge_order(listing);
-        struct walk *walk = order < 0 || (order == 0 && !live->is_tombstone) ? live : deleted;
+        bool is_live_next = order < 0 || (order == 0 && !live->is_tombstone);
+        struct walk *walk = is_live_next ? live : deleted;
         struct slice key = walk->key;
         err = walk == deleted ? try_live_key_first(listing) : OK;
         if (err == OK && !result->complete && !listing->must_seek)
@@ -354,10 +367,12 @@ static bool find_rest(struct listing *listing, unsigned char *buf, struct walk_r
 {
     const struct auth_rights *reader = listing->query->reader;
     const struct blob *bound = listing->result->bound;
-    if (bound != NULL &&
-        !slice_narrow(&range->lower, &range->upper, range->backward ? NO_ROW : blob_slice(bound),
-                      range->backward ? blob_slice(bound) : NO_ROW))
-        return false;
+    if (bound != NULL) {
+        struct slice lower = range->backward ? NO_ROW : blob_slice(bound);
+        struct slice upper = range->backward ? blob_slice(bound) : NO_ROW;
+        if (!slice_narrow(&range->lower, &range->upper, lower, upper))
+            return false;
+    }
     if (reader == NULL)
         return true;
     work_spend(listing->work, WORK_PERMISSION);
@@ -372,11 +387,12 @@ static enum err walk_rest(struct listing *listing)
     struct mvcc *mvcc = listing->mvcc;
     const struct list_query *query = listing->query;
     bool is_latest = !kv_position_before(listing->view, mvcc_end(mvcc));
+    bool counts_without_rows =
+        query->count_only && is_latest && mvcc->ending_lease == 0 && query->delimiter.size == 0;
     struct walk_range range = {
         .after = listing->result->last != NULL ? blob_slice(listing->result->last) : query->after,
         .backward = query->descending,
-        .keys_only =
-            query->count_only && is_latest && mvcc->ending_lease == 0 && query->delimiter.size == 0,
+        .keys_only = counts_without_rows,
     };
     list_query_range(query, bufs[0], &range.lower, &range.upper);
     if (!find_rest(listing, bufs[1], &range)) {

@@ -135,7 +135,8 @@ bool change_row_decode(struct slice key, struct slice row, struct change_row *ou
     if (!position_decode(key, &out->at) || row.size < CHANGE_HEAD_SIZE)
         return false;
     unsigned flags = (unsigned)take(&at, 1);
-    size_t key_size = take(&at, 2), value_at = head_size(flags) + key_size;
+    size_t key_size = take(&at, 2);
+    size_t value_at = head_size(flags) + key_size;
     if (row.size < value_at)
         return false;
     out->time_ms = take(&at, 8);
@@ -151,10 +152,12 @@ bool change_row_decode(struct slice key, struct slice row, struct change_row *ou
     out->replaces = flags & FLAG_REPLACES;
     out->key = slice_of(at, key_size);
     out->value = slice_of(at + key_size, row.size - value_at);
+    bool are_sizes_valid =
+        key_size > 0 && key_size <= KEY_SIZE_MAX && out->value.size <= VALUE_SIZE_MAX;
     /* `previous` must lie before the change itself, so that following the links of a corrupt store
      * cannot loop forever. */
-    return flags == flags_of(out) && kv_position_before(out->previous, out->at) && key_size > 0 &&
-           key_size <= KEY_SIZE_MAX && out->value.size <= VALUE_SIZE_MAX;
+    bool links_backward = kv_position_before(out->previous, out->at);
+    return flags == flags_of(out) && links_backward && are_sizes_valid;
 }
 
 /* ---- rows of TABLE_VERSIONS */

@@ -99,14 +99,18 @@ enum err tables_get_number(struct tables *tables, const char *name, uint64_t *nu
 {
     struct slice text;
     enum err err = tables_get_text(tables, name, &text);
-    return err != OK || text_read_number(text, number) ? err : ERR_CORRUPT;
+    if (err != OK)
+        return err;
+    return text_read_number(text, number) ? OK : ERR_CORRUPT;
 }
 
 enum err tables_get_id(struct tables *tables, const char *name, uint64_t *id)
 {
     struct slice text;
     enum err err = tables_get_text(tables, name, &text);
-    return err != OK || text_read_id(text, id) ? err : ERR_CORRUPT;
+    if (err != OK)
+        return err;
+    return text_read_id(text, id) ? OK : ERR_CORRUPT;
 }
 
 /* ---- walks */
@@ -144,9 +148,12 @@ static void choose_current(struct walk *walk)
         if (node == NULL)
             continue;
         int order = walk->sources == 0 ? 0 : slice_compare(buffer_key(node), walk->key);
-        if (walk->range.backward ? order < 0 : order > 0)
+        bool comes_later = walk->range.backward ? order < 0 : order > 0;
+        if (comes_later)
             continue;
-        walk->sources = (order == 0 ? walk->sources : 0) | 1u << i;
+        if (order != 0)
+            walk->sources = 0;
+        walk->sources |= 1u << i;
         walk->key = buffer_key(node);
         walk->row = buffer_row(node);
         walk->is_tombstone = node->tombstone;
@@ -202,8 +209,8 @@ static bool find_start(const struct walk_range *range, struct slice *start)
         *start = resumes ? after : range->lower;
         return resumes;
     }
-    *start =
-        after.size > 0 && kv_range_contains(NO_ROW, range->upper, after) ? after : range->upper;
+    bool resumes = after.size > 0 && kv_range_contains(NO_ROW, range->upper, after);
+    *start = resumes ? after : range->upper;
     return true;
 }
 

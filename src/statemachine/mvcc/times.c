@@ -17,7 +17,8 @@
  * whole history, revisions get correct times again. */
 void mvcc_set_time(struct mvcc *mvcc, uint64_t entry_ms)
 {
-    mvcc->time_ms = max_u64(entry_ms, mvcc->revision > mvcc->compacted ? mvcc->revision_ms : 0);
+    uint64_t earliest_ms = mvcc->revision > mvcc->compacted ? mvcc->revision_ms : 0;
+    mvcc->time_ms = max_u64(entry_ms, earliest_ms);
 }
 
 struct moment mvcc_oldest(const struct mvcc *mvcc)
@@ -72,7 +73,7 @@ enum err mvcc_resolve(struct mvcc *mvcc, struct when when, uint64_t now_ms, stru
     uint64_t revision = when.kind == WHEN_REVISION ? when.value : latest;
     if (revision < out->revision)
         return ERR_COMPACTED;
-    out->revision = revision < latest ? revision : latest;
+    out->revision = min_u64(revision, latest);
     enum err err = mvcc_revision_time(mvcc, out->revision, &out->time_ms);
     return err == OK && revision > latest ? ERR_OUT_OF_RANGE : err;
 }

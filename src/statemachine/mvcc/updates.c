@@ -25,8 +25,8 @@
 static void spend_work(const struct change_row *change, uint64_t *work)
 {
     enum { NODES = 4, NODE_BYTES = 160 };
-    work_spend(work,
-               (NODES * (NODE_BYTES + change->key.size) + change->value.size) / WORK_BUFFER_BYTES);
+    uint64_t buffered_bytes = NODES * (NODE_BYTES + change->key.size) + change->value.size;
+    work_spend(work, buffered_bytes / WORK_BUFFER_BYTES);
 }
 
 /* ---- the indexes TABLE_KEYS and TABLE_DELETED */
@@ -37,11 +37,14 @@ static void set_live(struct mvcc *mvcc, struct slice key, const struct index_row
                      const struct index_row *after)
 {
     unsigned char old[INDEX_ROW_MAX], row[INDEX_ROW_MAX];
-    uint64_t created = (uint64_t)((after != NULL) - (before != NULL));
-    mvcc->keys += created;
+    if (before == NULL && after != NULL) {
+        mvcc->keys++;
+        mvcc->prepaid += delete_charge(key.size);
+    } else if (before != NULL && after == NULL) {
+        mvcc->keys--;
+        mvcc->prepaid -= delete_charge(key.size);
+    }
     mvcc->data_bytes += key_data_bytes(key.size, after) - key_data_bytes(key.size, before);
-    if (created != 0)
-        mvcc->prepaid += created * delete_charge(key.size);
     tables_replace(&mvcc->tables, TABLE_KEYS, key,
                    before != NULL ? index_row_encode(before, old) : NO_ROW,
                    after != NULL ? index_row_encode(after, row) : NO_ROW);
@@ -150,7 +153,8 @@ static void insert(struct mvcc *mvcc, struct change_row *change, uint64_t *work)
                                          change_row_size(change), true));
     open->inserts_old_changes = false;
     mvcc->charged += change_row_charge(change);
-    mvcc->compacted_offset = mvcc->offset += change_row_weight(change);
+    mvcc->offset += change_row_weight(change);
+    mvcc->compacted_offset = mvcc->offset;
     spend_work(change, work);
 }
 
@@ -262,9 +266,10 @@ void mvcc_publish_lease_end(struct mvcc *mvcc, uint64_t lease)
 
 void mvcc_commit(struct mvcc *mvcc)
 {
-    if (mvcc->unfinished_changes > 0)
+    if (mvcc->unfinished_changes > 0) {
+        mvcc->revision++;
         mvcc->revision_ms = mvcc->time_ms;
-    mvcc->revision += mvcc->unfinished_changes > 0;
+    }
     mvcc->unfinished_changes = 0;
     mvcc->ending_lease = 0;
     if (mvcc->deleting_lower != NULL)

@@ -91,7 +91,7 @@ enum err mvcc_read_value(struct mvcc *mvcc, struct slice key, struct version *ve
 enum err mvcc_prefetch_values(struct mvcc *mvcc, struct walk_range range, struct slice after,
                               uint64_t n, uint64_t *work)
 {
-    enum { VALUES_MAX = 64, LARGE_VALUE = 16 * 1024 };
+    enum { VALUES_MAX = 64, LARGE_VALUE = 16 * 1024, WORK_REQUEST_VALUE = 2 * WORK_LOOKUP };
     struct tables *tables = &mvcc->tables;
     unsigned char buf[POSITION_SIZE];
     struct walk walk;
@@ -106,7 +106,7 @@ enum err mvcc_prefetch_values(struct mvcc *mvcc, struct walk_range range, struct
         struct slice warm = NO_ROW;
         if (!walk.is_tombstone && index_row_decode(walk.row, &row) && row.value_size <= LARGE_VALUE)
             err = tables_get(tables, TABLE_REVISIONS, position_encode(row.at, buf), &warm);
-        mvcc_spend(mvcc, work, 2 * WORK_LOOKUP + warm.size / WORK_READ_BYTES);
+        mvcc_spend(mvcc, work, WORK_REQUEST_VALUE + warm.size / WORK_READ_BYTES);
         if (err == OK || err == ERR_OVERLOADED || err == ERR_NOT_FOUND)
             err = walk_next(&walk);
     }
@@ -167,14 +167,16 @@ enum err mvcc_find_link(struct mvcc *mvcc, struct kv_position view, struct slice
     struct index_row latest;
     struct slice row;
     *out = (struct change_link){ 0 };
-    work_spend(work, 2 * (WORK_LOOKUP + key_extra_work(key)));
+    enum { INDEXES_SEARCHED = 2 };
+    work_spend(work, INDEXES_SEARCHED * (WORK_LOOKUP + key_extra_work(key)));
     enum err err = tables_get(&mvcc->tables, TABLE_KEYS, key, &row);
     bool is_live = err == OK;
     if (err == ERR_NOT_FOUND)
         err = tables_get(&mvcc->tables, TABLE_DELETED, key, &row);
     if (err != OK)
         return err == ERR_NOT_FOUND ? OK : err;
-    if (!(is_live ? index_row_decode(row, &latest) : position_decode(row, &latest.at)))
+    bool is_valid = is_live ? index_row_decode(row, &latest) : position_decode(row, &latest.at);
+    if (!is_valid)
         return ERR_CORRUPT;
     *out = (struct change_link){ latest.at, is_live };
     return rewind_link(mvcc, view, key, out, work);
@@ -186,10 +188,12 @@ enum err mvcc_find_before(struct mvcc *mvcc, struct kv_position view, struct sli
     struct change_link link = { .at = from };
     struct change_row change;
     enum err err = rewind_link(mvcc, view, key, &link, work);
+    if (err != OK)
+        return err;
     /* If the link refers to a delete, do not read that change: compaction may have removed its
      * row. */
-    if (err != OK || !link.is_put)
-        return err != OK ? err : ERR_KEY_NOT_FOUND;
+    if (!link.is_put)
+        return ERR_KEY_NOT_FOUND;
     err = mvcc_read_change(mvcc, link.at, key, &change, work);
     if (err != OK)
         return err;
@@ -202,7 +206,9 @@ static enum err find_deleted(struct mvcc *mvcc, struct kv_position view, struct 
 {
     struct kv_position at;
     struct slice row;
-    if (kv_position_before(mvcc->last_delete, view) || !kv_position_before(view, mvcc_end(mvcc)))
+    bool is_latest = !kv_position_before(view, mvcc_end(mvcc));
+    bool sees_all_deletes = is_latest || kv_position_before(mvcc->last_delete, view);
+    if (sees_all_deletes)
         return ERR_KEY_NOT_FOUND;
     enum err err = tables_get(&mvcc->tables, TABLE_DELETED, key, &row);
     if (err != OK)
@@ -226,7 +232,7 @@ enum err mvcc_find(struct mvcc *mvcc, struct kv_position view, struct slice key,
     if (mvcc_has_ending_lease(mvcc, view, &out->row))
         return ERR_KEY_NOT_FOUND;
     out->value = NO_ROW;
-    return kv_position_before(out->row.at, view)
-               ? OK
-               : mvcc_find_before(mvcc, view, key, out->row.at, out, work);
+    if (kv_position_before(out->row.at, view))
+        return OK;
+    return mvcc_find_before(mvcc, view, key, out->row.at, out, work);
 }

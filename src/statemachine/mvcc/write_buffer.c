@@ -90,9 +90,12 @@ static bool locate_nearby(struct buffer_node *finger, const struct buffer_node *
     bool backward = out->order < 0;
     struct buffer_node *next = buffer_step(finger, backward);
     int next_order = next != NULL ? node_compare(probe, next) : -out->order;
-    if (next_order != 0 && (next_order < 0) == backward)
+    bool is_beyond_next = backward ? next_order < 0 : next_order > 0;
+    if (is_beyond_next)
         return false;
-    if (next_order == 0 || (backward ? RB_LEFT(finger, link) : RB_RIGHT(finger, link)) != NULL)
+    /* A key between two adjacent nodes becomes a child of whichever has no child on that side. */
+    const struct buffer_node *child = backward ? RB_LEFT(finger, link) : RB_RIGHT(finger, link);
+    if (next_order == 0 || child != NULL)
         *out = (struct place){ next, next_order };
     return true;
 }
@@ -152,12 +155,20 @@ static void account(struct write_buffer *buffer, enum state_table table,
     uint64_t bytes = sizeof *node + NODE_OVERHEAD + node->key_size + node->row_size;
     buffer->n += (size_t)sign;
     buffer->bytes += (uint64_t)sign * bytes;
-    buffer->page_shares[table == TABLE_REVISIONS] += (uint64_t)sign * node->page_share;
-    if (node->page_share > 0)
-        buffer->segments += (uint64_t)sign * (1u + (node->key_size - 1u) / KEY_SEGMENT_SIZE);
-    enum state_table like = table == TABLE_REVISIONS && node->page_share > 0 ? TABLE_KEYS : table;
+    if (table == TABLE_REVISIONS)
+        buffer->revisions_page_shares += (uint64_t)sign * node->page_share;
+    else
+        buffer->index_page_shares += (uint64_t)sign * node->page_share;
+    bool is_appended = node->page_share == 0;
+    uint64_t segments = 1u + (node->key_size - 1u) / KEY_SEGMENT_SIZE;
+    if (!is_appended)
+        buffer->segments += (uint64_t)sign * segments;
+    /* state_row_charge assumes that rows of TABLE_REVISIONS are appended.  A row in the middle of
+     * that table can split a page, so it needs as much space as a row of TABLE_KEYS. */
+    enum state_table charged_as = table == TABLE_REVISIONS && !is_appended ? TABLE_KEYS : table;
     if (!node->tombstone)
-        buffer->charge += (uint64_t)sign * state_row_charge(like, node->key_size, node->row_size);
+        buffer->charge +=
+            (uint64_t)sign * state_row_charge(charged_as, node->key_size, node->row_size);
     if (table == TABLE_REVISIONS && !node->tombstone)
         buffer->appended_bytes += (uint64_t)sign * bytes;
 }
@@ -183,7 +194,8 @@ static uint8_t page_share_of(const struct write_buffer *buffer, enum state_table
     if (!has_neighbour(node))
         return PAGE_SHARES;
     size_t bytes = node->tombstone ? buffer->swept_bytes : node->row_size;
-    return (uint8_t)(1 + (bytes < INLINE_ROW_MAX ? bytes : 0) * PAGE_SHARES / INLINE_ROW_MAX);
+    size_t bytes_in_page = bytes < INLINE_ROW_MAX ? bytes : 0;
+    return (uint8_t)(1 + bytes_in_page * PAGE_SHARES / INLINE_ROW_MAX);
 }
 
 struct buffer_usage buffer_usage_of(const struct write_buffer *buffer)
@@ -193,15 +205,19 @@ struct buffer_usage buffer_usage_of(const struct write_buffer *buffer)
                                   .charge = buffer->charge,
                                   .segments = buffer->segments,
                                   .freed_bytes = buffer->freed_bytes,
-                                  .index_pages = buffer->page_shares[0] / PAGE_SHARES,
-                                  .swept_pages = buffer->page_shares[1] / PAGE_SHARES };
+                                  .index_pages = buffer->index_page_shares / PAGE_SHARES,
+                                  .swept_pages = buffer->revisions_page_shares / PAGE_SHARES };
 }
 
 uint64_t buffer_rewritten_bytes(const struct buffer_usage *buffer, const struct state_stats *store)
 {
-    uint64_t used = store->used_bytes, revisions = MIN(store->revisions_bytes, used);
-    return MIN(buffer->index_pages * store->space.page_bytes, used - revisions) +
-           MIN(buffer->swept_pages * store->space.page_bytes, revisions > 0 ? revisions : used);
+    uint64_t page_bytes = store->space.page_bytes;
+    uint64_t revisions_bytes = MIN(store->revisions_bytes, store->used_bytes);
+    uint64_t index_bytes_max = store->used_bytes - revisions_bytes;
+    uint64_t swept_bytes_max = revisions_bytes > 0 ? revisions_bytes : store->used_bytes;
+    uint64_t index_bytes = MIN(buffer->index_pages * page_bytes, index_bytes_max);
+    uint64_t swept_bytes = MIN(buffer->swept_pages * page_bytes, swept_bytes_max);
+    return index_bytes + swept_bytes;
 }
 
 /* ---- changing */
@@ -286,11 +302,13 @@ void buffer_delete(struct write_buffer *buffer, enum state_table table, struct s
 void buffer_changes(struct write_buffer *buffer, struct state_change *out)
 {
     struct buffer_node *node;
-    for (enum state_table table = 0; table < STATE_TABLES; table++)
-        RB_FOREACH (node, buffer_tree, &buffer->tables[table].tree)
-            *out++ =
-                (struct state_change){ table, buffer_key(node),
-                                       node->tombstone ? slice_of(NULL, 0) : buffer_row(node) };
+    for (enum state_table table = 0; table < STATE_TABLES; table++) {
+        RB_FOREACH (node, buffer_tree, &buffer->tables[table].tree) {
+            struct slice row = node->tombstone ? slice_of(NULL, 0) : buffer_row(node);
+            *out = (struct state_change){ table, buffer_key(node), row };
+            out++;
+        }
+    }
 }
 
 static void free_tree(struct buffer_node *root)

@@ -58,9 +58,9 @@ struct write_buffer {
     /* Running totals for the fields of the same names in struct buffer_usage, which explains
      * them. */
     uint64_t bytes, appended_bytes, charge, segments, freed_bytes;
-    /* Estimates of the LMDB pages that a flush rewrites, in sixteenths of a page.  Element 1 is for
-     * TABLE_REVISIONS, and element 0 for all other tables. */
-    uint64_t page_shares[2];
+    /* Estimates of the LMDB pages that a flush rewrites, in sixteenths of a page: in
+     * TABLE_REVISIONS, and in all other tables. */
+    uint64_t revisions_page_shares, index_page_shares;
     /* Callers set the next three fields before they write, to improve the estimate of how many LMDB
      * pages the flush will rewrite. */
     /* True while the caller changes consecutive keys, many of which share one page. */

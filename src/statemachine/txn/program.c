@@ -67,6 +67,17 @@ static int64_t ordinary_read_max(const struct command *command)
     return (int64_t)work;
 }
 
+/* Returns to the first operation, and discards what the operations have read and returned so far.
+ */
+static void rewind_run(struct program_run *run)
+{
+    run->next = 0;
+    run->read_left = run->read_max;
+    run->ranges = 0;
+    run->n_hidden = 0;
+    run->values.size = 0;
+}
+
 static void begin(struct program_run *run, uint64_t revision, const struct command *command)
 {
     uint32_t n = command->type == COMMAND_PROGRAM ? command->n : 1;
@@ -80,8 +91,8 @@ static void begin(struct program_run *run, uint64_t revision, const struct comma
     run->revision = run->oldest = revision;
     run->has_run_guards = false;
     run->read_max = run->cost == EXPENSIVE_READS ? PROGRAM_READ_MAX : ordinary_read_max(command);
-    run->read_left = run->read_max;
-    run->ranges = run->values.size = run->n_hidden = run->changes = run->next = 0;
+    rewind_run(run);
+    run->changes = 0;
     run->growth = (struct growth){ 0 };
     run->outcome = (struct command_result){ .n = n, .results = results };
 }
@@ -93,8 +104,9 @@ static bool is_branch(enum kv_op_type type)
 
 static bool can_fail(const struct kv_op *op)
 {
-    return !is_branch(op->type) &&
-           (op->type != KV_DELETE || op->scope != SCOPE_KEY || op->condition != CONDITION_NONE);
+    bool is_plain_delete =
+        op->type == KV_DELETE && op->scope == SCOPE_KEY && op->condition == CONDITION_NONE;
+    return !is_branch(op->type) && !is_plain_delete;
 }
 
 /* Returns true if the transaction needs a trial run before it is applied.
@@ -110,7 +122,8 @@ static bool needs_trial(const struct command *command)
         const struct kv_op *op = &command->ops[i];
         if ((deletes_range && can_fail(op)) || (op->type == KV_REVERT && !op->dry_run))
             return true;
-        deletes_range |= op->type == KV_DELETE && op->scope != SCOPE_KEY;
+        if (op->type == KV_DELETE && op->scope != SCOPE_KEY)
+            deletes_range = true;
     }
     return false;
 }
@@ -126,14 +139,17 @@ static void end_range(struct program_run *run)
  * condition is false, also moves past the operations that it skips, and marks them as skipped. */
 static void advance(struct program_run *run, const struct kv_op *op)
 {
-    const struct kv_result *result = &run->outcome.results[run->next++];
+    const struct kv_result *result = &run->outcome.results[run->next];
+    run->next++;
     if (op->scope != SCOPE_KEY)
         end_range(run);
     if (op->type != KV_SKIP && (op->type != KV_GUARD || result->holds))
         return;
-    run->outcome.otherwise |= op->type == KV_GUARD;
+    if (op->type == KV_GUARD)
+        run->outcome.otherwise = true;
     for (uint32_t i = 0; i < op->skip; i++)
-        run->outcome.results[run->next++] = (struct kv_result){ .type = KV_SKIP };
+        run->outcome.results[run->next + i] = (struct kv_result){ .type = KV_SKIP };
+    run->next += op->skip;
 }
 
 static enum err run_next(struct statemachine *sm, struct program_run *run,
@@ -152,10 +168,15 @@ static enum err run_next(struct statemachine *sm, struct program_run *run,
     }
     if (!run->in_range)
         *step.result = (struct kv_result){ .type = op->type };
-    enum err err = !run->has_run_guards    ? operation_plan(&step)
-                   : !is_program           ? operation_end_lease(&step, command->lease.id)
-                   : op->type == KV_REVERT ? operation_revert(&step)
-                                           : operation_run(&step);
+    enum err err;
+    if (!run->has_run_guards)
+        err = operation_plan(&step);
+    else if (!is_program)
+        err = operation_end_lease(&step, command->lease.id);
+    else if (op->type == KV_REVERT)
+        err = operation_revert(&step);
+    else
+        err = operation_run(&step);
     if (err == OK && !run->in_range)
         advance(run, op);
     return err;
@@ -199,8 +220,8 @@ static enum write_cost needed_cost(const struct program_run *run)
     enum kv_op_type type = run->outcome.results[run->next].type;
     if (run->read_left < 0 || type == KV_GUARD)
         return EXPENSIVE_READS;
-    return (type == KV_GET || type == KV_POP) && run->cost == NOT_EXPENSIVE ? EXPENSIVE_RESULTS
-                                                                            : run->cost;
+    bool returns_data = type == KV_GET || type == KV_POP;
+    return returns_data && run->cost == NOT_EXPENSIVE ? EXPENSIVE_RESULTS : run->cost;
 }
 
 static void finish(struct program_run *run, struct command_result *result)
@@ -215,7 +236,7 @@ static void finish(struct program_run *run, struct command_result *result)
     }
     result->cost = outcome->err == ERR_TOO_LARGE ? needed_cost(run) : run->cost;
     result->err = result->cost != run->cost ? ERR_OVERLOADED : outcome->err;
-    result->revision = run->revision + (run->changes > 0);
+    result->revision = run->changes > 0 ? run->revision + 1 : run->revision;
     result->otherwise = succeeded && outcome->otherwise;
     result->failed_op = succeeded ? 0 : run->next;
     result->failed_revision = outcome->failed_revision;
@@ -251,15 +272,16 @@ enum err program_continue(struct statemachine *sm, struct program_run *run,
         return outcome->err;
     if (outcome->err != OK || run->is_trial) {
         end_range(run);
-        err = run->changes > 0 ? program_roll_back(sm, work) : OK;
-        run->changes = run->changes > 0 ? sm->mvcc.unfinished_changes : 0;
+        if (run->changes > 0) {
+            err = program_roll_back(sm, work);
+            run->changes = sm->mvcc.unfinished_changes;
+        }
         if (err != OK || run->changes > 0)
             return err;
     }
     if (run->is_trial && outcome->err == OK) {
         run->is_trial = false;
-        run->read_left = run->read_max;
-        run->ranges = run->values.size = run->n_hidden = run->next = 0;
+        rewind_run(run);
         return program_continue(sm, run, command, work, result);
     }
     finish(run, result);

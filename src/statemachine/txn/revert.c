@@ -91,10 +91,13 @@ static enum err compare(const struct step *step, struct slice key, struct versio
 static void report(const struct step *step, struct slice key, enum revert_action action)
 {
     struct kv_result *result = step->result;
-    uint64_t *count = action == REVERT_PUT      ? &result->put
-                      : action == REVERT_DELETE ? &result->deleted
-                                                : &result->skipped;
-    if (++*count > REVERT_LISTED_MAX || result->value.size >= REVERT_LISTED_BYTES)
+    uint64_t *count = &result->skipped;
+    if (action == REVERT_PUT)
+        count = &result->put;
+    else if (action == REVERT_DELETE)
+        count = &result->deleted;
+    *count += 1;
+    if (*count > REVERT_LISTED_MAX || result->value.size >= REVERT_LISTED_BYTES)
         return;
     revert_add_key(&step->run->values, key, action);
     result->value.size = step->run->values.size;
@@ -111,9 +114,10 @@ static enum err write_change(const struct step *step, struct slice key, struct v
         return OK;
     }
     enum err err = mvcc_read_value(mvcc, key, then, step->work);
-    return err != OK ? err
-                     : mvcc_put(mvcc, key, exists(now) ? &now->row : NULL, then->value, 0, &row,
-                                step->work);
+    if (err != OK)
+        return err;
+    const struct index_row *before = exists(now) ? &now->row : NULL;
+    return mvcc_put(mvcc, key, before, then->value, 0, &row, step->work);
 }
 
 static enum err revert_key(const struct step *step, struct slice key)
@@ -131,6 +135,8 @@ static enum err revert_key(const struct step *step, struct slice key)
         err = compare(step, key, &then, &now, &differs);
     if (err != OK || !differs)
         return err;
+    /* A later put may have unbound a lock's key (NAME/LEASE) from its lease.  The lock is still
+     * held while the lease in the key's name exists, so the revert must not delete that key. */
     bool breaks_lock = !exists(&then) && now.row.version > 1 && lock_key_is_unambiguous(key) &&
                        leases_is_lock_key(step->sm, key);
     if (is_left_alone(&then, &now) || breaks_lock) {
@@ -166,7 +172,8 @@ static enum err revert_range(const struct step *step)
     while (err == OK && *step->work > 0 && kv_page_next(&run->page.items, &run->page_at, &item)) {
         uint32_t changes = run->changes;
         err = revert_key(step, item.key);
-        open->writes_adjacent_keys = run->changes > changes && run->page.unchanged <= run->page.n;
+        bool most_keys_changed = run->page.unchanged <= run->page.n;
+        open->writes_adjacent_keys = run->changes > changes && most_keys_changed;
     }
     open->writes_adjacent_keys = false;
     run->in_range = run->page_at < run->page.items.size || !run->page.complete || run->page.more;

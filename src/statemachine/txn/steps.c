@@ -47,10 +47,15 @@ static bool read_integer(struct slice text, int64_t *out)
     uint64_t number;
     const char *digits = text.data;
     bool negative = text.size > 0 && digits[0] == '-';
-    if (negative)
-        text = slice_of(++digits, text.size - 1);
-    if (!slice_number(text, &number) || (digits[0] == '0' && (negative || text.size > 1)) ||
-        number > (uint64_t)INT64_MAX + negative)
+    if (negative) {
+        digits++;
+        text = slice_of(digits, text.size - 1);
+    }
+    if (!slice_number(text, &number))
+        return false;
+    bool has_leading_zero = digits[0] == '0' && (negative || text.size > 1);
+    uint64_t magnitude_max = negative ? (uint64_t)INT64_MAX + 1 : (uint64_t)INT64_MAX;
+    if (has_leading_zero || number > magnitude_max)
         return false;
     *out = negative ? (int64_t)(0 - number) : (int64_t)number;
     return true;
@@ -126,10 +131,11 @@ static enum err guard_test(const struct kv_op *guard, const struct kv_item *item
     int64_t number = item != NULL ? (int64_t)number_of(item, guard->aspect) : 0;
     if (guard->aspect == ASPECT_NUMBER && item != NULL && !read_integer(item->value, &number))
         return ERR_NO_INTEGER;
-    *holds =
-        guard->aspect != ASPECT_VALUE
-            ? guard_holds_for_number(guard, number)
-            : item != NULL && is_related(guard->relation, slice_compare(item->value, guard->value));
+    if (guard->aspect != ASPECT_VALUE)
+        *holds = guard_holds_for_number(guard, number);
+    else
+        *holds =
+            item != NULL && is_related(guard->relation, slice_compare(item->value, guard->value));
     return OK;
 }
 
@@ -146,7 +152,8 @@ static struct kv_position current_view(const struct program_run *run)
  * limit is exceeded. */
 static enum err count_read(const struct step *step, uint64_t work)
 {
-    return (step->run->read_left -= (int64_t)work) < 0 ? ERR_TOO_LARGE : OK;
+    step->run->read_left -= (int64_t)work;
+    return step->run->read_left < 0 ? ERR_TOO_LARGE : OK;
 }
 
 static enum err count_key(const struct step *step, struct slice key)
@@ -265,9 +272,11 @@ static enum err set(const struct step *step, struct slice key, struct version *b
     if (err == OK && op->keep_value)
         err = read_value(step, key, before);
     step->result->copied_bytes = op->keep_value ? before->value.size : 0;
+    if (op->keep_value)
+        value = before->value;
+    uint64_t lease = op->keep_lease && before != NULL ? before->row.lease : op->lease;
     if (err == OK)
-        err = put(step, key, before, op->keep_value ? before->value : value,
-                  op->keep_lease && before != NULL ? before->row.lease : op->lease);
+        err = put(step, key, before, value, lease);
     /* leases_prepare has created a lease for this key's time to live, but the put has failed.  A
      * rollback finds leases only through the changes of keys, so drop this lease here. */
     if (err != OK && op->ttl_ms > 0)
@@ -346,7 +355,8 @@ static enum err delete_range(const struct step *step)
     query.bytes_max = STEP_LIST_BYTES;
     list_result_continue(&run->page);
     enum err err = list_filtered(step, query, NULL);
-    run->in_range |= run->page.more;
+    if (run->page.more)
+        run->in_range = true;
     return err == OK ? delete_page(step, false) : err;
 }
 
@@ -393,7 +403,8 @@ static enum err delete_named_keys(const struct step *step)
     uint64_t search_work = step->command->n / STEPS_PER_UNIT;
     enum err err = count_read(step, search_work);
     work_spend(step->work, search_work);
-    run->hidden[run->n_hidden++] = run->next;
+    run->hidden[run->n_hidden] = run->next;
+    run->n_hidden++;
     for (uint32_t i = 0; err == OK && i < step->command->n; i++) {
         const struct kv_op *op = &step->command->ops[i];
         size_t size = i < run->next ? run->outcome.results[i].value.size : 0;
@@ -444,8 +455,10 @@ static enum err get(const struct step *step, struct slice key, struct version *v
 {
     size_t size = step->run->values.size;
     bool is_large = size + key.size + version->row.value_size > INLINE_BYTES_MAX;
-    if (is_large && (step->op->deferrable || step->run->cost == NOT_EXPENSIVE))
-        return step->op->deferrable ? defer(step) : ERR_TOO_LARGE;
+    if (is_large && step->op->deferrable)
+        return defer(step);
+    if (is_large && step->run->cost == NOT_EXPENSIVE)
+        return ERR_TOO_LARGE;
     enum err err = mvcc_read_value(&step->sm->mvcc, key, version, step->work);
     if (err != OK)
         return err;
@@ -469,7 +482,8 @@ static enum err on_listed_key(const void *arg, struct slice key, struct version 
         *choice == LIST_ADD && step->op->type == KV_GET && run->page.n < step->op->number;
     work_spend(step->work, run->n_hidden);
     enum err err = count_key(step, key);
-    return err == OK ? count_read(step, run->n_hidden + (reads_value ? WORK_LOOKUP : 0)) : err;
+    uint64_t value_work = reads_value ? WORK_LOOKUP : 0;
+    return err == OK ? count_read(step, run->n_hidden + value_work) : err;
 }
 
 static enum err get_range(const struct step *step)
@@ -573,9 +587,12 @@ static enum err pop(const struct step *step)
     enum err err = list_filtered(step, query, on_listed_key);
     if (err != OK || run->in_range)
         return err;
-    for (size_t at = 0; kv_page_next(&run->page.items, &at, &item); run->range_keys++)
-        if ((err = take(step, item.key)) != ERR_CONDITION_FAILED)
+    for (size_t at = 0; kv_page_next(&run->page.items, &at, &item);) {
+        err = take(step, item.key);
+        if (err != ERR_CONDITION_FAILED)
             return err;
+        run->range_keys++;
+    }
     run->in_range = run->page.more;
     return OK;
 }
@@ -588,11 +605,12 @@ static enum err guard(const struct step *step, struct slice key, struct version 
 {
     bool with_value = guard_reads_value(step->op);
     enum err err = with_value ? read_value(step, key, version) : OK;
-    struct kv_item item;
-    if (err == OK && version != NULL)
-        item = version_item(key, version, with_value);
-    return err == OK ? guard_test(step->op, version != NULL ? &item : NULL, &step->result->holds)
-                     : err;
+    if (err != OK)
+        return err;
+    if (version == NULL)
+        return guard_test(step->op, NULL, &step->result->holds);
+    const struct kv_item item = version_item(key, version, with_value);
+    return guard_test(step->op, &item, &step->result->holds);
 }
 
 /* The filter that mvcc_list calls for each key when a condition must hold for a whole range.  Ends
@@ -616,9 +634,10 @@ static enum err on_counted_key(const void *arg, struct slice key, struct version
                                enum list_choice *choice)
 {
     const struct step *step = arg;
-    int64_t n = (int64_t)++step->run->range_keys;
     (void)version;
-    *choice = step->op->type == KV_GUARD && n > (int64_t)step->op->number ? LIST_STOP : LIST_SKIP;
+    step->run->range_keys++;
+    bool exceeds_operand = (int64_t)step->run->range_keys > (int64_t)step->op->number;
+    *choice = step->op->type == KV_GUARD && exceeds_operand ? LIST_STOP : LIST_SKIP;
     return count_key(step, key);
 }
 
@@ -645,8 +664,8 @@ static enum err check_condition(const struct step *step, const struct version *v
 {
     const struct kv_op *op = step->op;
     uint64_t revision = version != NULL ? version->row.at.revision : 0;
-    if (op->condition == CONDITION_NONE ||
-        (op->condition == CONDITION_EXISTS ? version != NULL : op->revision == revision))
+    bool holds = op->condition == CONDITION_EXISTS ? version != NULL : op->revision == revision;
+    if (op->condition == CONDITION_NONE || holds)
         return OK;
     step->run->outcome.failed_revision = revision;
     return ERR_CONDITION_FAILED;
@@ -690,9 +709,11 @@ enum err operation_run(const struct step *step)
         return run_on_key(step);
     if (op->type == KV_APPEND)
         return append(step);
-    if (!step->run->in_range &&
-        (++step->run->ranges > PROGRAM_RANGES_MAX || count_read(step, WORK_LOOKUP) != OK))
-        return ERR_TOO_LARGE;
+    if (!step->run->in_range) {
+        step->run->ranges++;
+        if (step->run->ranges > PROGRAM_RANGES_MAX || count_read(step, WORK_LOOKUP) != OK)
+            return ERR_TOO_LARGE;
+    }
     if (op->type == KV_GUARD)
         return guard_range(step);
     if (op->type == KV_GET)
