@@ -22,6 +22,9 @@ noinst_HEADERS = include/holdfast/address.h include/holdfast/api.h include/holdf
 	include/holdfast/file_user.h include/holdfast/shortage.h include/holdfast/tcp.h include/holdfast/progress.h \
 	include/holdfast/percent.h include/holdfast/raft.h include/holdfast/secret_file.h include/holdfast/settings.h include/holdfast/server.h \
 	include/holdfast/space_reserves.h include/holdfast/statemachine.h include/holdfast/storage.h include/holdfast/backup_checksums.h include/holdfast/backup_file.h \
+	include/holdfast/statemachine_auth.h include/holdfast/statemachine_charges.h include/holdfast/statemachine_compaction.h \
+	include/holdfast/statemachine_import.h include/holdfast/statemachine_leases.h include/holdfast/statemachine_members.h \
+	include/holdfast/statemachine_reads.h include/holdfast/statemachine_restore.h \
 	include/holdfast/data_directory.h include/holdfast/directory_identity.h include/holdfast/directory_recover.h \
 	include/holdfast/directory_scan.h include/holdfast/lmdb_stores.h include/holdfast/lmdb_version_check.h \
 	include/holdfast/log_store.h include/holdfast/memory_stores.h include/holdfast/meta_table.h \

@@ -37,7 +37,8 @@
 #include <holdfast/raft.h>
 #include <holdfast/shortage.h>
 #include <holdfast/snapshot_info.h>
-#include <holdfast/statemachine.h>
+#include <holdfast/statemachine_leases.h>
+#include <holdfast/statemachine_reads.h>
 #include <holdfast/when.h>
 
 #include <bsd/sys/queue.h>

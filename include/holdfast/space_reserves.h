@@ -4,7 +4,7 @@
 #define HOLDFAST_SPACE_RESERVES_H
 
 #include <holdfast/state_store.h>
-#include <holdfast/statemachine.h>
+#include <holdfast/statemachine_charges.h>
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -13,7 +13,7 @@
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
 #include <holdfast/lock_key.h>
-#include <holdfast/statemachine.h>
+#include <holdfast/statemachine_reads.h>
 
 #include <string.h>
 #include <sys/param.h>

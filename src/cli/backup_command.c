@@ -26,7 +26,7 @@
 #include <holdfast/progress.h>
 #include <holdfast/secret_file.h>
 #include <holdfast/shortage.h>
-#include <holdfast/statemachine.h>
+#include <holdfast/statemachine_members.h>
 #include <holdfast/text.h>
 #include <holdfast/values.h>
 

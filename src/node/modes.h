@@ -18,6 +18,7 @@
 
 #include <holdfast/raft.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_restore.h>
 
 /* ---- modes that follow from the state machine or from several flags */
 

@@ -56,6 +56,9 @@
 #include <holdfast/log_record.h>
 #include <holdfast/panic.h>
 #include <holdfast/snapshot_store.h>
+#include <holdfast/statemachine_auth.h>
+#include <holdfast/statemachine_members.h>
+#include <holdfast/statemachine_reads.h>
 #include <holdfast/storage.h>
 
 #include <inttypes.h>

@@ -2,6 +2,8 @@
  * op, so they stay valid when the state changes, and another thread may read them. */
 #include <holdfast/op.h>
 
+#include <holdfast/statemachine_auth.h>
+
 #include <stdlib.h>
 #include <string.h>
 

@@ -7,7 +7,7 @@
 #include <holdfast/cluster_version.h>
 #include <holdfast/command.h>
 #include <holdfast/log.h>
-#include <holdfast/statemachine.h>
+#include <holdfast/statemachine_members.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -36,6 +36,12 @@
 #include <holdfast/peer.h>
 #include <holdfast/raft.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_auth.h>
+#include <holdfast/statemachine_compaction.h>
+#include <holdfast/statemachine_import.h>
+#include <holdfast/statemachine_leases.h>
+#include <holdfast/statemachine_members.h>
+#include <holdfast/statemachine_reads.h>
 #include <holdfast/text.h>
 
 #include <stdio.h>

@@ -7,6 +7,7 @@
 #include <holdfast/options.h>
 #include <holdfast/server.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_auth.h>
 #include <holdfast/values.h>
 
 uint64_t server_protections(const struct options *options)

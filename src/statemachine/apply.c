@@ -4,8 +4,19 @@
  * touch millions of keys, so it pauses when its time budget is spent, and continues in the next
  * call.  The command's token, permissions and idempotency key are checked only in the first
  * call. */
-#include "mvcc/mvcc.h"
+#include "auth/auth_store.h"
+#include "charges.h"
+#include "configuration.h"
+#include "idempotency.h"
+#include "import_steps.h"
+#include "lease/lease_store.h"
+#include "members.h"
+#include "mvcc/compaction.h"
 #include "mvcc/tables.h"
+#include "mvcc/times.h"
+#include "mvcc/updates.h"
+#include "mvcc/work.h"
+#include "revision_jump.h"
 #include "statemachine_private.h"
 #include "txn/program.h"
 
@@ -19,6 +30,9 @@
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_auth.h>
+#include <holdfast/statemachine_import.h>
+#include <holdfast/statemachine_reads.h>
 
 /* Subtracts from the time budget `*work` the cost of decoding the command's operations, which every
  * call repeats, and of checking their permissions in the first call.  Callers do this after the

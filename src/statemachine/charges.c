@@ -15,26 +15,23 @@
  * writes may exceed the limits by an *overdraft*.  Every overdraft is bounded by space that the
  * members keep in reserve, because a member whose file is really full could not apply any
  * delete. */
+#include "charges.h"
+#include "idempotency.h"
 #include "mvcc/mvcc.h"
-#include "mvcc/rows.h"
 #include "statemachine_private.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
-#include <holdfast/command.h>
 #include <holdfast/command_auth.h>
 #include <holdfast/command_idempotency.h>
 #include <holdfast/command_import.h>
 #include <holdfast/command_lease.h>
 #include <holdfast/command_program.h>
-#include <holdfast/command_result.h>
-#include <holdfast/err.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/row_charge.h>
 #include <holdfast/state_store.h>
-#include <holdfast/statemachine.h>
 
 enum {
     /* The result that is stored for any idempotency key may exceed the charge limit by this much.

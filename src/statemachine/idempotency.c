@@ -1,7 +1,7 @@
 /* idempotency.c - stores the result of each command that has an idempotency key, and returns that
  * result if the client retries the command.
  *
- * All results are kept in memory, and as rows of TABLE_IDEMPOTENCY (encoded by wire.h).  A result
+ * All results are kept in memory, and as rows of TABLE_IDEMPOTENCY.  A result
  * is dropped when its client acknowledges it, or when its *window* has passed: the time for which
  * the command asked it to be kept.  A result is never evicted to make room.  New commands are
  * refused instead.
@@ -13,19 +13,16 @@
  * The state may be flushed while an entry is partly applied, and a rollback undoes only changes of
  * keys.  So idempotency_find changes no row.  idempotency_applied makes all changes, once the entry
  * is complete. */
-#include "mvcc/mvcc.h"
+#include "idempotency.h"
 #include "mvcc/tables.h"
+#include "mvcc/work.h"
 #include "statemachine_private.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/budget.h>
-#include <holdfast/command.h>
 #include <holdfast/command_header.h>
 #include <holdfast/command_idempotency.h>
-#include <holdfast/command_result.h>
-#include <holdfast/err.h>
 #include <holdfast/limits.h>
-#include <holdfast/log_record.h>
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
 #include <holdfast/row_charge.h>

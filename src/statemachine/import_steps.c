@@ -12,21 +12,28 @@
  * In between, only steps with the session number of the latest IMPORT_BEGIN may change keys and
  * leases.  Each step is checked before it changes anything, and is small enough to be applied in
  * one call.  docs/internals/MVCC.md, "Imports", has more. */
+#include "import_steps.h"
+
+#include "lease/lease_store.h"
+#include "mvcc/compaction.h"
 #include "mvcc/mvcc.h"
+#include "mvcc/ranges.h"
 #include "mvcc/rows.h"
 #include "mvcc/tables.h"
+#include "mvcc/times.h"
+#include "mvcc/updates.h"
+#include "mvcc/versions.h"
 #include "statemachine_private.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
-#include <holdfast/command_import.h>
 #include <holdfast/command_lease.h>
 #include <holdfast/command_program.h>
-#include <holdfast/command_result.h>
-#include <holdfast/err.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
-#include <holdfast/statemachine.h>
+#include <holdfast/statemachine_import.h>
+#include <holdfast/statemachine_leases.h>
+#include <holdfast/statemachine_reads.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -3,8 +3,16 @@
  * Most of them call the function in mvcc/ that does the work, and then end the store's read
  * transaction, because an open one keeps LMDB from reusing pages.  That is safe because all results
  * are copies. */
+#include "lease/lease_store.h"
+#include "mvcc/changes.h"
+#include "mvcc/compaction.h"
+#include "mvcc/history.h"
 #include "mvcc/mvcc.h"
+#include "mvcc/ranges.h"
 #include "mvcc/tables.h"
+#include "mvcc/times.h"
+#include "mvcc/versions.h"
+#include "mvcc/work.h"
 #include "statemachine_private.h"
 
 #include <holdfast/auth.h>
@@ -19,6 +27,9 @@
 #include <holdfast/raft.h>
 #include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_compaction.h>
+#include <holdfast/statemachine_leases.h>
+#include <holdfast/statemachine_reads.h>
 #include <holdfast/when.h>
 
 static enum err end_read(struct statemachine *sm, enum err err)

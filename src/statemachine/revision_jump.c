@@ -12,15 +12,21 @@
  * The time comes from a log entry, so all nodes compute the same revision.  After `holdfast
  * restore`, a row of TABLE_META makes the first applied entry jump.  After `holdfast recover`, the
  * entry is a COMMAND_JUMP. */
+#include "revision_jump.h"
+
+#include "idempotency.h"
+#include "lease/lease_store.h"
+#include "mvcc/compaction.h"
 #include "mvcc/mvcc.h"
 #include "mvcc/rows.h"
 #include "mvcc/tables.h"
+#include "mvcc/updates.h"
 #include "statemachine_private.h"
 
 #include <holdfast/arithmetic.h>
-#include <holdfast/err.h>
 #include <holdfast/limits.h>
-#include <holdfast/statemachine.h>
+#include <holdfast/statemachine_charges.h>
+#include <holdfast/statemachine_restore.h>
 
 #define EPOCH_MS 1767225600000ULL /* 2026-01-01T00:00:00Z */
 enum { REVISIONS_PER_MS = 100, STEP_WITHOUT_CLOCK = 1000 * 1000 * 1000 };

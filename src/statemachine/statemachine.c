@@ -5,14 +5,29 @@
  * after a crash the stored counters always match the stored data. */
 #include <holdfast/statemachine.h>
 
+#include "auth/auth_store.h"
+#include "charges.h"
+#include "configuration.h"
+#include "idempotency.h"
+#include "import_steps.h"
+#include "lease/lease_store.h"
+#include "members.h"
 #include "mvcc/mvcc.h"
 #include "mvcc/tables.h"
+#include "mvcc/updates.h"
+#include "mvcc/work.h"
 #include "mvcc/write_buffer.h"
+#include "revision_jump.h"
 #include "statemachine_private.h"
 
 #include <holdfast/checksum.h>
+#include <holdfast/kv.h>
+#include <holdfast/limits.h>
 #include <holdfast/meta_table.h>
 #include <holdfast/panic.h>
+#include <holdfast/statemachine_charges.h>
+#include <holdfast/statemachine_compaction.h>
+#include <holdfast/statemachine_reads.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>

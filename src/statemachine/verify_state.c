@@ -9,9 +9,11 @@
  * checksum of its target.  If the sum is 0, every change is the target of exactly one link.  Links
  * only lead backward and a key has one index row, so the changes of each key then form one ordered
  * chain. */
+#include "auth/auth_store.h"
 #include "mvcc/mvcc.h"
 #include "mvcc/rows.h"
 #include "mvcc/tables.h"
+#include "mvcc/versions.h"
 #include "statemachine_private.h"
 
 #include <holdfast/blob.h>
@@ -21,6 +23,7 @@
 #include <holdfast/limits.h>
 #include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_leases.h>
 
 struct check {
     struct statemachine *sm;

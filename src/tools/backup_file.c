@@ -13,6 +13,7 @@
 #include <holdfast/panic.h>
 #include <holdfast/row_stream.h>
 #include <holdfast/state_store.h>
+#include <holdfast/statemachine_reads.h>
 #include <holdfast/text.h>
 #include <holdfast/thread.h>
 #include <holdfast/values.h>

@@ -7,7 +7,7 @@
 
 #include <holdfast/clock.h>
 #include <holdfast/limits.h>
-#include <holdfast/statemachine.h>
+#include <holdfast/statemachine_restore.h>
 #include <holdfast/text.h>
 #include <holdfast/values.h>
 

@@ -5,6 +5,8 @@
 
 #include <holdfast/clock.h>
 #include <holdfast/limits.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/statemachine_reads.h>
 
 #include <string.h>
 

@@ -12,7 +12,7 @@
 #include <holdfast/raft.h>
 #include <holdfast/readonly.h>
 #include <holdfast/state_store.h>
-#include <holdfast/statemachine.h>
+#include <holdfast/statemachine_leases.h>
 
 struct walk {
     struct readonly *readonly;

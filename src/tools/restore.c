@@ -26,6 +26,8 @@
 #include <holdfast/space_reserves.h>
 #include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_charges.h>
+#include <holdfast/statemachine_restore.h>
 #include <holdfast/storage.h>
 #include <holdfast/text.h>
 #include <holdfast/tools.h>

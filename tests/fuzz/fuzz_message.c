@@ -6,6 +6,8 @@
 #include "src/api/etcd/txn_compiler.h"
 #include "tests/fuzz/fuzz.h"
 
+#include <holdfast/command.h>
+
 static bool same_json(const ProtobufCMessage *message, const struct json *wanted)
 {
     struct json json;

@@ -5,6 +5,7 @@
 #include <holdfast/memory_stores.h>
 #include <holdfast/panic.h>
 #include <holdfast/snapshot_store.h>
+#include <holdfast/statemachine_members.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -4,6 +4,8 @@
 
 #include <holdfast/command_auth.h>
 #include <holdfast/command_header.h>
+#include <holdfast/statemachine_charges.h>
+#include <holdfast/statemachine_leases.h>
 
 enum {
     RESULT_OVERDRAFT = 512 * 1024,

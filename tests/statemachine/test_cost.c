@@ -7,6 +7,8 @@
 
 #include <sys/param.h>
 
+#include <holdfast/statemachine_charges.h>
+
 enum {
     MANY = 300 * 1000,
     CHAIN_ROWS_MAX = 80, /* to find any version of a key */

@@ -2,6 +2,8 @@
 #include "statemachine_fixture.h"
 #include "tests/support/test.h"
 
+#include <holdfast/statemachine_charges.h>
+
 enum { TEXT_MAX = 1024 };
 
 static void print_version(const struct kv_item *item, char *text)

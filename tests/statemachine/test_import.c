@@ -4,6 +4,9 @@
 
 #include <stdio.h>
 
+#include <holdfast/statemachine_import.h>
+#include <holdfast/statemachine_leases.h>
+
 static struct kv_page items;
 
 /* Version 0: a delete. */

@@ -6,6 +6,7 @@
 
 #include <holdfast/command_auth.h>
 #include <holdfast/command_header.h>
+#include <holdfast/statemachine_leases.h>
 
 static const struct command_result *grant(struct machine *m, uint64_t id)
 {

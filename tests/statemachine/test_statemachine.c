@@ -3,6 +3,8 @@
 #include "tests/statemachine/unknown_entries.h"
 #include "tests/support/test.h"
 
+#include <holdfast/statemachine_members.h>
+
 TEST_SETTINGS(.timeout_s = 60);
 
 /* ---- revisions and versions */

@@ -8,6 +8,7 @@
 
 #include <holdfast/command_header.h>
 #include <holdfast/row_charge.h>
+#include <holdfast/statemachine_charges.h>
 
 #include <inttypes.h>
 #include <sys/param.h>

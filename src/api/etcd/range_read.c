@@ -22,7 +22,7 @@
 #include <holdfast/err.h>
 #include <holdfast/grpc.h>
 #include <holdfast/op.h>
-#include <holdfast/statemachine.h>
+#include <holdfast/statemachine_reads.h>
 
 #include <src/api/etcd/etcd.pb-c.h>
 #include <sys/param.h>

@@ -10,7 +10,7 @@
 #include <holdfast/blob.h>
 #include <holdfast/json.h>
 #include <holdfast/limits.h>
-#include <holdfast/statemachine.h>
+#include <holdfast/statemachine_reads.h>
 
 /* A cursor is the URL-safe base64 of: a format version (1 byte), the digest of the query (8), the
  * list's revision (8), the last key, and a checksum (8). */

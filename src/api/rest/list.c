@@ -16,7 +16,7 @@
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/pattern.h>
-#include <holdfast/statemachine.h>
+#include <holdfast/statemachine_reads.h>
 
 struct list {
     /* A checksum of the query.  Each cursor contains it, so a cursor of another list is rejected.

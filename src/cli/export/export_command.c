@@ -20,7 +20,8 @@
 #include <holdfast/limits.h>
 #include <holdfast/progress.h>
 #include <holdfast/snapshot_file.h>
-#include <holdfast/statemachine.h>
+#include <holdfast/statemachine_leases.h>
+#include <holdfast/statemachine_reads.h>
 #include <holdfast/text.h>
 
 #include <stdio.h>

@@ -17,6 +17,7 @@
 #include <holdfast/node.h>
 #include <holdfast/panic.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_members.h>
 #include <holdfast/storage.h>
 
 #include <inttypes.h>

@@ -17,7 +17,7 @@
 #include <holdfast/err.h>
 #include <holdfast/log.h>
 #include <holdfast/raft.h>
-#include <holdfast/statemachine.h>
+#include <holdfast/statemachine_members.h>
 
 #include <inttypes.h>
 

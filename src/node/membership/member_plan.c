@@ -18,6 +18,8 @@
 #include <holdfast/node.h>
 #include <holdfast/node_identity.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_charges.h>
+#include <holdfast/statemachine_members.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>

@@ -19,7 +19,7 @@
 #include <holdfast/log.h>
 #include <holdfast/node_identity.h>
 #include <holdfast/raft.h>
-#include <holdfast/statemachine.h>
+#include <holdfast/statemachine_members.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -14,6 +14,7 @@
 #include <holdfast/node_identity.h>
 #include <holdfast/peer.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_auth.h>
 
 #include <string.h>
 

@@ -6,6 +6,7 @@
 
 #include <holdfast/checksum.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_members.h>
 
 uint64_t roster_checksum(const struct node *node)
 {

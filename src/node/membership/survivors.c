@@ -11,7 +11,7 @@
 #include <holdfast/limits.h>
 #include <holdfast/log.h>
 #include <holdfast/raft.h>
-#include <holdfast/statemachine.h>
+#include <holdfast/statemachine_members.h>
 
 #include <stdio.h>
 #include <string.h>

@@ -14,6 +14,7 @@
 #include <holdfast/raft.h>
 #include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_compaction.h>
 
 /* Call at startup, and again when a snapshot has replaced the state. */
 void apply_start(struct node *node);

@@ -15,6 +15,10 @@
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_auth.h>
+#include <holdfast/statemachine_import.h>
+#include <holdfast/statemachine_members.h>
+#include <holdfast/statemachine_reads.h>
 
 #include <stdio.h>
 #include <string.h>

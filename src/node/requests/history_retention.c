@@ -28,6 +28,7 @@
 #include <holdfast/op.h>
 #include <holdfast/raft.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_compaction.h>
 
 #include <inttypes.h>
 

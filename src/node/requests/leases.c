@@ -35,6 +35,9 @@
 #include <holdfast/err.h>
 #include <holdfast/raft.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_auth.h>
+#include <holdfast/statemachine_import.h>
+#include <holdfast/statemachine_leases.h>
 
 #include <stdlib.h>
 

@@ -22,6 +22,10 @@
 #include <holdfast/command_result.h>
 #include <holdfast/kv.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_auth.h>
+#include <holdfast/statemachine_compaction.h>
+#include <holdfast/statemachine_leases.h>
+#include <holdfast/statemachine_reads.h>
 #include <holdfast/when.h>
 
 enum {

@@ -30,6 +30,8 @@
 #include <holdfast/node.h>
 #include <holdfast/peer.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_compaction.h>
+#include <holdfast/statemachine_reads.h>
 
 enum {
     /* At most this many requests for a read index are in flight. Reads that arrive meanwhile share

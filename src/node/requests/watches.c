@@ -25,6 +25,10 @@
 #include <holdfast/limits.h>
 #include <holdfast/node.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_auth.h>
+#include <holdfast/statemachine_compaction.h>
+#include <holdfast/statemachine_import.h>
+#include <holdfast/statemachine_reads.h>
 
 #include <stdlib.h>
 

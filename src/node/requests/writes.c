@@ -41,6 +41,8 @@
 #include <holdfast/memory_limit.h>
 #include <holdfast/peer.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_auth.h>
+#include <holdfast/statemachine_charges.h>
 
 enum {
     /* Up to this size, the duration of a commit hardly grows with the batch. So only a smaller

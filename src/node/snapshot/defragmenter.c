@@ -28,6 +28,7 @@
 #include <holdfast/raft.h>
 #include <holdfast/shortage.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_compaction.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>

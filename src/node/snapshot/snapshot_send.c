@@ -33,6 +33,8 @@
 #include <holdfast/progress.h>
 #include <holdfast/snapshot_info.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_compaction.h>
+#include <holdfast/statemachine_members.h>
 
 #include <inttypes.h>
 

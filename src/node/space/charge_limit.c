@@ -18,6 +18,8 @@
 #include <holdfast/limits.h>
 #include <holdfast/member_report.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_charges.h>
+#include <holdfast/statemachine_compaction.h>
 
 /* All fields are zero on a node that is not the leader. */
 struct charge_limit {

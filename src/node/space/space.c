@@ -17,6 +17,8 @@
 #include <holdfast/member_report.h>
 #include <holdfast/raft.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_charges.h>
+#include <holdfast/statemachine_compaction.h>
 #include <holdfast/storage.h>
 
 enum {

@@ -16,6 +16,8 @@
 #include <holdfast/shortage.h>
 #include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_charges.h>
+#include <holdfast/statemachine_compaction.h>
 #include <holdfast/storage.h>
 
 #include <inttypes.h>

@@ -7,6 +7,7 @@
 #include <holdfast/row_charge.h>
 #include <holdfast/space_reserves.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_charges.h>
 
 /* ---- what both stores have in common */
 

@@ -9,7 +9,7 @@
 #include "space_quorum.h"
 
 #include <holdfast/member_report.h>
-#include <holdfast/statemachine.h>
+#include <holdfast/statemachine_charges.h>
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -7,6 +7,7 @@
 #define NODE_SPACE_SPACE_FACTS_H
 
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_charges.h>
 #include <holdfast/storage.h>
 
 #include <stdint.h>

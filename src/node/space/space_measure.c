@@ -7,6 +7,7 @@
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_charges.h>
 
 struct log_facts space_measure_log(const struct node *node, struct log_stats *stats,
                                    struct store_demand demand)

@@ -13,25 +13,23 @@
  * The state's clock is the latest time stamp of the applied entries, and tokens expire by it.  It
  * changes with nearly every entry, so its row is written only once for each flush.  The row's
  * checksum is updated at once, because nodes compare their digests independently of flushes. */
-#include "../mvcc/mvcc.h"
+#include "auth_store.h"
+
 #include "../mvcc/tables.h"
+#include "../mvcc/work.h"
 #include "../mvcc/write_buffer.h"
 #include "../statemachine_private.h"
 
 #include <holdfast/arithmetic.h>
-#include <holdfast/auth.h>
 #include <holdfast/blob.h>
 #include <holdfast/checksum.h>
-#include <holdfast/command.h>
 #include <holdfast/command_auth.h>
 #include <holdfast/command_program.h>
-#include <holdfast/command_result.h>
-#include <holdfast/err.h>
 #include <holdfast/limits.h>
-#include <holdfast/log_record.h>
 #include <holdfast/panic.h>
 #include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_auth.h>
 #include <holdfast/text.h>
 
 #include <stdlib.h>

@@ -11,27 +11,27 @@
  * A put with a time to live creates a *single* lease, for that key alone.  When the key is deleted
  * or gets another lease, the single lease is *unused*.  It is removed only after the whole log
  * entry is applied, because a rollback would need it again. */
+#include "lease_store.h"
+
+#include "../auth/auth_store.h"
 #include "../mvcc/mvcc.h"
+#include "../mvcc/ranges.h"
 #include "../mvcc/rows.h"
 #include "../mvcc/tables.h"
+#include "../mvcc/tombstones.h"
+#include "../mvcc/work.h"
 #include "../statemachine_private.h"
 
 #include <holdfast/arithmetic.h>
-#include <holdfast/auth.h>
-#include <holdfast/blob.h>
 #include <holdfast/budget.h>
 #include <holdfast/cluster_version.h>
-#include <holdfast/command.h>
-#include <holdfast/command_lease.h>
-#include <holdfast/command_program.h>
-#include <holdfast/command_result.h>
-#include <holdfast/err.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/lock_key.h>
 #include <holdfast/raft.h>
 #include <holdfast/state_store.h>
-#include <holdfast/statemachine.h>
+#include <holdfast/statemachine_leases.h>
+#include <holdfast/statemachine_members.h>
 
 #include <stdlib.h>
 #include <string.h>

@@ -3,16 +3,15 @@
  *
  * TABLE_REVISIONS is sorted by revision.  So a watch needs no queue of events: it only remembers
  * its position in that table, and scans forward from there. */
-#include "mvcc.h"
+#include "changes.h"
 #include "rows.h"
 #include "tables.h"
+#include "versions.h"
+#include "work.h"
 
 #include <holdfast/arithmetic.h>
-#include <holdfast/err.h>
-#include <holdfast/kv.h>
 #include <holdfast/pattern.h>
 #include <holdfast/state_store.h>
-#include <holdfast/statemachine.h>
 
 /* Appends the change `row` to `out`.  If the query asks for the version that the change replaced,
  * also reads that version, and adds its size to *examined. */

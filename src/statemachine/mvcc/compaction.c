@@ -19,15 +19,14 @@
  * positions, so that each LMDB page is rewritten once, and not by every flush.  In that order, a
  * change is also deleted only after the older change that it links to.  So a sweep that a crash has
  * interrupted can simply start over. */
-#include "mvcc.h"
-#include "rows.h"
+#include "compaction.h"
 #include "tables.h"
+#include "times.h"
+#include "work.h"
 #include "write_buffer.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
-#include <holdfast/err.h>
-#include <holdfast/kv.h>
 #include <holdfast/panic.h>
 #include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>

@@ -6,16 +6,17 @@
  *
  * For one key, the read follows the links from each change to the previous one.  For a prefix, it
  * scans the changes of all keys backward, and ends a page early if few of them match. */
-#include "mvcc.h"
+#include "history.h"
 #include "rows.h"
 #include "tables.h"
+#include "times.h"
+#include "versions.h"
+#include "work.h"
 
 #include <holdfast/blob.h>
-#include <holdfast/err.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/state_store.h>
-#include <holdfast/statemachine.h>
 
 #include <stdlib.h>
 

@@ -9,20 +9,19 @@
  * is the keys that the client may not read.  The other is the rest of a *folder*: with the
  * delimiter "/", the keys "a/1", "a/2" and "b" are listed as "a/" and "b", and "a/2" is never
  * visited. */
-#include "mvcc.h"
+#include "ranges.h"
 #include "rows.h"
 #include "tables.h"
+#include "tombstones.h"
+#include "versions.h"
+#include "work.h"
 
 #include <holdfast/auth.h>
-#include <holdfast/blob.h>
 #include <holdfast/command_program.h>
-#include <holdfast/err.h>
-#include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/panic.h>
 #include <holdfast/pattern.h>
 #include <holdfast/state_store.h>
-#include <holdfast/statemachine.h>
 
 #include <sys/param.h>
 

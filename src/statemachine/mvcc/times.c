@@ -3,14 +3,14 @@
  * Each change stores the time of its revision.  That is the time stamp of its log entry, or the
  * time of the previous revision if that is later.  So times never go backward, whatever the
  * leaders' clocks did, and a binary search over the revisions can find a time. */
-#include "mvcc.h"
+#include "times.h"
+
 #include "rows.h"
 #include "tables.h"
+#include "versions.h"
 
 #include <holdfast/arithmetic.h>
-#include <holdfast/err.h>
 #include <holdfast/kv.h>
-#include <holdfast/when.h>
 
 /* A new revision is never older than the previous one, unless the previous one is compacted.  That
  * exception lets an operator recover from a leader whose clock was far ahead: after compacting the

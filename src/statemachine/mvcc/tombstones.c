@@ -4,12 +4,12 @@
  * Their number depends on when each node has flushed, and all nodes must get the same result.  So
  * passing them must be cheap.  A long run of tombstones is scanned once and then remembered as an
  * empty range, which later scans jump over (key_gaps.h). */
+#include "tombstones.h"
+
 #include "key_gaps.h"
-#include "mvcc.h"
-#include "tables.h"
+#include "work.h"
 
 #include <holdfast/blob.h>
-#include <holdfast/err.h>
 
 /* A run of deleted keys is remembered only if passing it cost at least as much time as one search.
  * Stepping over a shorter run is faster than the search that would jump over it. */

@@ -4,15 +4,15 @@
  * TABLE_KEYS point to it.  The old value stays where it is, and is neither read nor copied.  A
  * rollback removes the appended row, and rebuilds the row in TABLE_KEYS from the previous
  * change. */
-#include "mvcc.h"
-#include "rows.h"
+#include "updates.h"
+
+#include "compaction.h"
 #include "tables.h"
+#include "versions.h"
+#include "work.h"
 #include "write_buffer.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/checksum.h>
-#include <holdfast/err.h>
-#include <holdfast/kv.h>
 #include <holdfast/panic.h>
 #include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>

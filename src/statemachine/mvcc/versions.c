@@ -4,17 +4,13 @@
  * follows the links to earlier changes of that key until it reaches one before the view.  So its
  * cost does not depend on changes to other keys.  If the key itself has changed often, one search
  * in TABLE_VERSIONS skips to within VERSION_STRIDE links of the view. */
-#include "mvcc.h"
-#include "rows.h"
-#include "tables.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/err.h>
-#include <holdfast/kv.h>
 #include <holdfast/panic.h>
 #include <holdfast/state_store.h>
 
 #include <sys/param.h>
+
+#include "versions.h"
+#include "work.h"
 
 /* A read of an old revision follows this many links to earlier changes before it searches
  * TABLE_VERSIONS for a shortcut.  Most such reads have found their version by then. */

@@ -1,5 +1,5 @@
-/* program.c - steps through the operations of a transaction (a *program*, see wire.h), pauses when
- * the time budget is spent, and rolls back after a failure.
+/* program.c - steps through the operations of a transaction (a *program*, see command_program.h),
+ * pauses when the time budget is spent, and rolls back after a failure.
  *
  * A program is run in up to three passes:
  *
@@ -13,7 +13,12 @@
  * reads. */
 #include "program.h"
 
+#include "../lease/lease_store.h"
 #include "../mvcc/mvcc.h"
+#include "../mvcc/updates.h"
+#include "../mvcc/versions.h"
+#include "../mvcc/work.h"
+#include "revert.h"
 #include "steps.h"
 
 #include <holdfast/blob.h>

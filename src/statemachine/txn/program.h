@@ -1,8 +1,8 @@
 /* program.h - runs a transaction, pausing whenever its time budget is spent.
  *
  * Every write of keys is a *program*: a list of operations that is applied completely or not at all
- * (wire.h).  The end of a lease runs as a program with one operation, which deletes the lease's
- * keys.
+ * (command_program.h).  The end of a lease runs as a program with one operation, which deletes the
+ * lease's keys.
  *
  * A program writes its changes straight into the next revision, which readers do not see yet.  If
  * an operation fails, the changes are rolled back.  So a program needs no memory in proportion to
@@ -19,7 +19,7 @@
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/log_record.h>
-#include <holdfast/statemachine.h>
+#include <holdfast/statemachine_reads.h>
 
 /* An operation on a range fetches its keys in pages of at most this many bytes. */
 enum { STEP_LIST_BYTES = 16 * 1024 };

@@ -8,21 +8,25 @@
  *
  * The old versions cannot be deleted while a revert is applied.  That would take a compaction,
  * which is a later log entry. */
+#include "revert.h"
+#include "../charges.h"
+#include "../lease/lease_store.h"
 #include "../mvcc/mvcc.h"
+#include "../mvcc/ranges.h"
 #include "../mvcc/rows.h"
+#include "../mvcc/updates.h"
+#include "../mvcc/versions.h"
+#include "../mvcc/work.h"
 #include "../mvcc/write_buffer.h"
-#include "../statemachine_private.h"
 #include "program.h"
-#include "steps.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/command_program.h>
 #include <holdfast/command_result.h>
-#include <holdfast/err.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/lock_key.h>
-#include <holdfast/statemachine.h>
+#include <holdfast/statemachine_reads.h>
 
 enum {
     /* The cost of one key, in units of the time budget (about 50 ns each).  It is high because the

@@ -13,9 +13,15 @@
  * the scan.  So no operation reads more than it has counted. */
 #include "steps.h"
 
+#include "../charges.h"
+#include "../lease/lease_store.h"
 #include "../mvcc/mvcc.h"
+#include "../mvcc/ranges.h"
 #include "../mvcc/rows.h"
 #include "../mvcc/tables.h"
+#include "../mvcc/updates.h"
+#include "../mvcc/versions.h"
+#include "../mvcc/work.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/auth.h>
@@ -24,6 +30,8 @@
 #include <holdfast/limits.h>
 #include <holdfast/log_record.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_leases.h>
+#include <holdfast/statemachine_reads.h>
 
 #include <inttypes.h>
 #include <stdio.h>

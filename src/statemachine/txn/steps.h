@@ -35,11 +35,4 @@ MUST_CHECK enum err operation_run(const struct step *step);
  * the requester may write all of them. */
 MUST_CHECK enum err operation_end_lease(const struct step *step, uint64_t lease);
 
-/* ---- runs KV_REVERT, which restores keys to the values that they had at an earlier revision. */
-
-/* Runs or continues a KV_REVERT, and leaves run->in_range set if it must be called again.  A revert
- * that writes must first have succeeded with run->is_trial set, because only that trial checks its
- * condition and the space that it needs. */
-MUST_CHECK enum err operation_revert(const struct step *step);
-
 #endif

@@ -11,7 +11,7 @@
 #include <holdfast/connect.h>
 #include <holdfast/err.h>
 #include <holdfast/options.h>
-#include <holdfast/statemachine.h>
+#include <holdfast/statemachine_leases.h>
 #include <holdfast/text.h>
 #include <holdfast/tools.h>
 #include <holdfast/when.h>

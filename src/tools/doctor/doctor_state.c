@@ -12,7 +12,7 @@
 #include <holdfast/progress.h>
 #include <holdfast/readonly.h>
 #include <holdfast/state_store.h>
-#include <holdfast/statemachine.h>
+#include <holdfast/statemachine_leases.h>
 #include <holdfast/text.h>
 #include <holdfast/verify.h>
 

@@ -13,6 +13,9 @@
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_import.h>
+#include <holdfast/statemachine_leases.h>
+#include <holdfast/statemachine_reads.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>

@@ -6,6 +6,7 @@
 #include "tests/support/test.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/command.h>
 
 #include <stdio.h>
 #include <stdlib.h>

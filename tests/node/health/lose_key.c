@@ -6,6 +6,7 @@
 #include <holdfast/data_directory.h>
 #include <holdfast/lmdb_stores.h>
 #include <holdfast/statemachine.h>
+#include <holdfast/statemachine_compaction.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -8,6 +8,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include <holdfast/command.h>
+#include <holdfast/statemachine_compaction.h>
+
 enum {
     NODES = 3,
     SWEPT_MS = 10 * 1000, /* after a compaction, unless a read holds the sweep back */

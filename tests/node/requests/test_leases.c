@@ -6,6 +6,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include <holdfast/command.h>
+
 enum { LEASE = 7, TTL_MS = 2000 };
 
 static void granted(struct op *op)

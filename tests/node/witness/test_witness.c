@@ -16,6 +16,7 @@
 #include <holdfast/log.h>
 #include <holdfast/mark_row.h>
 #include <holdfast/snapshot_store.h>
+#include <holdfast/statemachine_members.h>
 
 enum { W = 2, SETTLE_MS = 5000 };
 

@@ -9,6 +9,7 @@
 
 #include <holdfast/command_auth.h>
 #include <holdfast/command_header.h>
+#include <holdfast/statemachine_auth.h>
 
 #include <stdlib.h>
 #include <time.h>

@@ -22,6 +22,7 @@
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/checksum.h>
+#include <holdfast/command.h>
 
 #include <malloc.h>
 #include <math.h>

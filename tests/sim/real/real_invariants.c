@@ -7,6 +7,8 @@
 
 #include <inttypes.h>
 
+#include <holdfast/statemachine_members.h>
+
 enum { VERIFY_ENTRIES = 32 }; /* between two verifications, which read the whole history */
 
 /* ---- entries */

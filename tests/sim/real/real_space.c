@@ -11,6 +11,7 @@
 #include "tests/sim/real/real.h"
 
 #include <holdfast/command_header.h>
+#include <holdfast/statemachine_charges.h>
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -6,6 +6,9 @@
  * answers. */
 #include "tests/sim/real/real_store.h"
 
+#include <holdfast/statemachine_charges.h>
+#include <holdfast/statemachine_compaction.h>
+
 #include <inttypes.h>
 
 enum { FULL_CHECK_ONE_IN = 32, EXTRA_MS = 500, LARGE_CACHE = 1 << 20 };

@@ -8,6 +8,8 @@
 #include <holdfast/checksum.h>
 #include <holdfast/command_auth.h>
 #include <holdfast/command_header.h>
+#include <holdfast/statemachine_charges.h>
+#include <holdfast/statemachine_leases.h>
 
 #define PICK_OF(type, ...) \
     (((const type[]){ __VA_ARGS__ })[below(sizeof((const type[]){ __VA_ARGS__ }) / sizeof(type))])

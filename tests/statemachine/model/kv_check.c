@@ -1,6 +1,10 @@
 /* kv_check.c - the comparisons with the model. */
 #include "kv_check.h"
 
+#include <holdfast/command.h>
+#include <holdfast/statemachine_compaction.h>
+#include <holdfast/statemachine_leases.h>
+
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -6,6 +6,8 @@
 
 #include "kv_random.h"
 
+#include <holdfast/statemachine_reads.h>
+
 #include <check.h>
 
 /* Printed with a failure: where the test was, and how to repeat it. */

@@ -2,6 +2,8 @@
  * is checked by itself: it must add exactly the visible changes that it has passed. */
 #include "kv_check_past.h"
 
+#include <holdfast/statemachine_compaction.h>
+
 #include <sys/param.h>
 
 struct checked_history history_random(struct kv_random *random, const struct model *model)

@@ -7,6 +7,7 @@
 
 #include <holdfast/lock_key.h>
 #include <holdfast/panic.h>
+#include <holdfast/statemachine_charges.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -5,6 +5,7 @@
 #include "kv_model.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/command_idempotency.h>
 #include <holdfast/row_charge.h>
 #include <holdfast/storage.h>
 

@@ -1,6 +1,7 @@
 /* kv_random.c - random commands and queries. */
 #include "kv_random.h"
 
+#include <holdfast/command.h>
 #include <holdfast/panic.h>
 
 #include <sys/param.h>

@@ -25,7 +25,7 @@
 #include <holdfast/http.h>
 #include <holdfast/limits.h>
 #include <holdfast/op.h>
-#include <holdfast/statemachine.h>
+#include <holdfast/statemachine_auth.h>
 #include <holdfast/values.h>
 
 #include <src/api/etcd/etcd.pb-c.h>

@@ -16,7 +16,7 @@
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/op.h>
-#include <holdfast/statemachine.h>
+#include <holdfast/statemachine_reads.h>
 
 #include <src/api/etcd/etcd.pb-c.h>
 

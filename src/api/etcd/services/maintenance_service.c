@@ -20,7 +20,7 @@
 #include <holdfast/obstacle.h>
 #include <holdfast/op.h>
 #include <holdfast/state_store.h>
-#include <holdfast/statemachine.h>
+#include <holdfast/statemachine_reads.h>
 
 #include <inttypes.h>
 #include <src/api/etcd/etcd.pb-c.h>

@@ -21,7 +21,7 @@
 #include <holdfast/http.h>
 #include <holdfast/json.h>
 #include <holdfast/limits.h>
-#include <holdfast/statemachine.h>
+#include <holdfast/statemachine_auth.h>
 
 #include <cjson/cJSON.h>
 #include <string.h>

@@ -1,0 +1,73 @@
+/* statemachine_auth.h - looks up roles and tokens in the replicated state, and checks
+ * permissions.
+ *
+ * A token is an identity with a list of roles.  A user of etcd's API is stored as a token too.
+ *
+ * Tokens expire by the *state's clock*, which is the latest time stamp of all entries applied
+ * since the first role or token was created.  So every node authorizes an entry in the same way,
+ * whatever its own clock says.  src/statemachine/auth/auth_store.c has the implementation. */
+#ifndef HOLDFAST_STATEMACHINE_AUTH_H
+#define HOLDFAST_STATEMACHINE_AUTH_H
+
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/command.h>
+#include <holdfast/limits.h>
+
+struct statemachine;
+
+/* Returns the replicated time by which tokens expire, in milliseconds since 1970.  Returns 0 if no
+ * role or token was ever created. */
+uint64_t statemachine_clock(const struct statemachine *sm);
+/* Returns the time at which the next token expires, or 0 if no token will expire. */
+uint64_t statemachine_next_expiry(const struct statemachine *sm);
+
+/* Returns a counter that changes whenever a role or token changes or a token expires, so that
+ * callers know when to check permissions again.  Its value differs between nodes. */
+uint64_t statemachine_auth_version(const struct statemachine *sm);
+
+/* An authenticated client's token, and the combined permissions of that token's roles. */
+struct auth_identity {
+    const struct auth_token *token;
+    struct auth_rights rights;
+};
+/* Authenticates a CREDENTIAL_TOKEN or CREDENTIAL_CERTIFICATE.  Returns false if the token is
+ * unknown or expired, or if the secret is wrong.  *out is valid until the next entry is applied. */
+bool statemachine_identify(const struct statemachine *sm, const struct credential *credential,
+                           struct auth_identity *out);
+/* Returns the token with this id, or NULL.  The pointer is valid until the next entry is
+ * applied. */
+const struct auth_token *statemachine_token(const struct statemachine *sm, uint64_t id);
+
+/* Returns true if at least one role or token exists. */
+bool statemachine_has_identities(const struct statemachine *sm);
+/* Returns true if a client has switched authentication on, as with `etcdctl auth enable`. */
+bool statemachine_auth_enabled(const struct statemachine *sm);
+/* Returns true if the token named in `command` exists, has not expired, and has had no change of
+ * password since the command was accepted.  For a command that names no token, returns true if the
+ * command needs none.  Does not check permissions. */
+bool statemachine_admits(const struct statemachine *sm, const struct command *command);
+/* Returns true if the command's token is valid (statemachine_admits), and its roles allow every
+ * operation of the command.  Reads no keys. */
+bool statemachine_permits(const struct statemachine *sm, const struct command *command);
+
+/* A list of roles and tokens.  Each is encoded as the command that creates it, so decode them with
+ * role_decode and token_decode (command_auth.h). */
+struct auth_list {
+    /* The caller sets this to list only the requester's own token, if any, and that token's
+     * roles. */
+    bool own;
+    /* With `own`, the caller may name a token here to list instead of the requester's.  Only a node
+     * (CREDENTIAL_NODE) may ask for this, never a client. */
+    struct slice user;
+    uint32_t n_roles, n_tokens;
+    /* The roles are sorted by name, and the tokens by id. */
+    struct blob *roles[ROLES_MAX], *tokens[TOKENS_MAX];
+};
+/* Fills `list` with roles and tokens.  `token` is the id of the requester's token, or 0, and
+ * matters only if list->own is set.  The caller must release the list with auth_list_clear. */
+void statemachine_list_auth(const struct statemachine *sm, uint64_t token, struct auth_list *list);
+/* Releases the roles and tokens in `list`, but does not free `list` itself. */
+void auth_list_clear(struct auth_list *list);
+
+#endif

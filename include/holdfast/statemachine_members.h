@@ -1,0 +1,60 @@
+/* statemachine_members.h - the cluster's members, as of the applied index.
+ *
+ * Each RAFT_MEMBERS entry replaces the configuration, which says who the members are.  In
+ * addition, each member *announces* its name and addresses with a COMMAND_ANNOUNCE.  Applying a
+ * configuration that is not joint deletes the announcements of removed members, and records
+ * their ids.
+ *
+ * src/statemachine/configuration.c and members.c have the implementation. */
+#ifndef HOLDFAST_STATEMACHINE_MEMBERS_H
+#define HOLDFAST_STATEMACHINE_MEMBERS_H
+
+#include <holdfast/blob.h>
+#include <holdfast/command.h>
+#include <holdfast/configuration.h>
+#include <holdfast/raft.h>
+
+struct statemachine;
+
+/* Copies the applied Raft configuration to *out, or returns false if none is known yet.  Sets
+ * *index to the index of its log entry, or to 0 if it is the configuration from
+ * statemachine_bootstrap. */
+bool statemachine_configuration(const struct statemachine *sm, struct configuration *out,
+                                raft_index *index);
+/* Sets the configuration with which the cluster was first started.  It must be the same on every
+ * node, including a node that joins later and replays the whole log.  It applies until a log entry
+ * replaces it, and remains available for joining nodes (statemachine_first_configuration).  The
+ * next flush stores it.  Call this only if no configuration is known yet. */
+void statemachine_bootstrap(struct statemachine *sm, const struct configuration *configuration);
+/* Encodes the configuration and the members' announced names and addresses as a `struct roster`
+ * (configuration.h), to be sent to a witness.  The caller must release the result.  Returns NULL
+ * before the first configuration entry is applied, and while the configuration is joint. */
+struct blob *statemachine_roster(const struct statemachine *sm);
+/* A witness stores no data and applies no entries, so it learns the members from the list that
+ * statemachine_roster has encoded on another node.  This function stores that list.  Returns false
+ * if the list is invalid, or older than the stored configuration. */
+bool statemachine_adopt_roster(struct statemachine *sm, struct slice roster);
+/* Copies to *out the configuration with which the cluster was first started.  Returns false if this
+ * state does not have it. */
+bool statemachine_first_configuration(const struct statemachine *sm, struct configuration *out);
+/* The state remembers the ids of this many of the most recently removed members. */
+enum { REMOVED_MAX = 64 };
+/* Returns true if `id` is among the last REMOVED_MAX members that were removed. */
+bool statemachine_was_removed(const struct statemachine *sm, raft_id id);
+/* Returns the name and addresses that member `id` has announced, or NULL if it has announced none.
+ * The pointer is valid until the next entry is applied. */
+const struct member_info *statemachine_member(const struct statemachine *sm, raft_id id);
+/* Copies the announced names and addresses of all members to `out`, which must have MEMBERS_MAX
+ * elements, and returns their number.  The strings are valid until the next entry is applied. */
+uint32_t statemachine_members(const struct statemachine *sm, struct member_info *out);
+
+/* Returns the cluster version at the applied index.  This version selects the rules by which the
+ * next entry is applied, so that different releases get the same result. */
+uint16_t statemachine_version(const struct statemachine *sm);
+
+/* Returns the timeline, a number that identifies this cluster's sequence of revisions.  A cluster
+ * that is rebuilt from an empty store issues the same revision numbers again, but has another
+ * timeline, so clients can detect the rebuild.  Returns 0 until the first entry is applied. */
+uint64_t statemachine_timeline(const struct statemachine *sm);
+
+#endif

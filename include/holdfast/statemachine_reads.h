@@ -1,0 +1,246 @@
+/* statemachine_reads.h - reads keys, ranges, changes and histories from the state machine.
+ *
+ * Each read names a *view* (kv.h): a position in the history, which sees all changes before it.
+ * kv_view_at(R) is the state at revision R.  The data in a view never changes, so a long read
+ * can pause and continue while later entries are applied.
+ *
+ * A view must not be later than kv_view_at(statemachine_revision).  A view in the middle of a
+ * partly applied revision is valid only if an operation of that revision has returned it
+ * (kv_result.view).
+ *
+ * These functions return ERR_COMPACTED only once this node has begun to delete the versions that
+ * the view needs (statemachine_horizon).  That moment differs between nodes.  So the caller must
+ * itself refuse a new read of a revision before statemachine_compacted, which is equal on all
+ * nodes.
+ *
+ * The rules in statemachine.h about time budgets, errors and threads apply here too. */
+#ifndef HOLDFAST_STATEMACHINE_READS_H
+#define HOLDFAST_STATEMACHINE_READS_H
+
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/command_program.h>
+#include <holdfast/command_result.h>
+#include <holdfast/err.h>
+#include <holdfast/kv.h>
+#include <holdfast/log_record.h>
+#include <holdfast/when.h>
+
+struct statemachine;
+
+/* All reads between these two calls share one read transaction of the state store, so LMDB need not
+ * look up its tables again for each read.  Such pairs of calls may nest.  Do not call the store's
+ * `drain` between them. */
+void statemachine_begin_batch(struct statemachine *sm);
+void statemachine_end_batch(struct statemachine *sm);
+
+/* Asks the store to load, in the background, the pages with the keys that `entry` names.  Applying
+ * the entry later then need not wait for the disk.  Stops when the budget `*work` is spent. */
+void statemachine_prefetch(struct statemachine *sm, const struct record *entry, uint64_t *work);
+
+/* Looks up `key` as of `view`, a position in the history.  Returns ERR_KEY_NOT_FOUND if the key
+ * does not exist there.  out->key points to the caller's `key`.  out->value points into *buffer,
+ * which the caller must release.  A value larger than `value_max` is left out, and *buffer is then
+ * NULL. */
+MUST_CHECK enum err statemachine_get(struct statemachine *sm, struct kv_position view,
+                                     struct slice key, size_t value_max, struct kv_item *out,
+                                     struct blob **buffer);
+/* Returns the total processor time that reading rows has cost so far, in units of work (about 50 ns
+ * each).  statemachine_get and statemachine_resolve cannot pause, and so take no budget.  To learn
+ * the cost of such a call, compare this total before and after it. */
+uint64_t statemachine_rows_work(const struct statemachine *sm);
+
+/* What the `filter` callback of a list_query decides for one key. */
+enum list_choice {
+    LIST_ADD,
+    LIST_SKIP,
+    LIST_STOP, /* Leave out this key and end the list, without looking at any further key. */
+};
+struct version;
+/* A list calls this filter for each key, before it reads the key's value.  *choice is LIST_ADD when
+ * the filter is called.  If the filter returns an error, the list ends with that error. */
+typedef enum err list_filter_fn(const void *arg, struct slice key, struct version *version,
+                                enum list_choice *choice);
+
+/* Selects the keys for statemachine_list.  No slice may be longer than KEY_SIZE_MAX bytes, except
+ * that `end` may have one byte more. */
+struct list_query {
+    struct slice start; /* The range begins with this key.  If empty, it has no lower bound. */
+    struct slice end;   /* The range ends just before this key.  If empty, it has no upper bound. */
+    struct slice prefix; /* If not empty, only keys with this prefix are listed. */
+    /* If not empty, the list continues after this key, which is the last one of the previous page.
+     * A descending list continues with the keys below it. */
+    struct slice after;
+    /* If not empty, only keys that match this pattern are listed.  It must be valid (pattern.h). */
+    struct slice match;
+    /* If not empty, groups keys into folders, as in a directory listing.  With the prefix "a/" and
+     * the delimiter "/", the keys "a/b/1" and "a/b/2" yield the single item "a/b/", whose revision
+     * is 0.  If `after` lies in a folder, the list continues behind that whole folder. */
+    struct slice delimiter;
+    /* If not NULL, the list visits only the keys that these permissions allow to be read. */
+    const struct auth_rights *reader;
+    bool descending;
+    bool keys_only; /* Return the items without their values, which then need not be read. */
+    /* Only count the matching keys, and return no items.  `limit` and `bytes_max` do not apply. */
+    bool count_only;
+    /* List the keys that were put or deleted after the revision being read, instead of the keys
+     * that existed at that revision.  This requires `keys_only`, and each item has only its `key`
+     * set. */
+    bool changed_only;
+    /* List only the keys that hold or wait for a lock: those named NAME/LEASE whose lease still
+     * exists (lock_key.h).  If this is set, `filter` is ignored. */
+    bool locks_only;
+    uint32_t limit; /* The most items to return, or 0 for no limit. */
+    /* The most bytes of encoded items to return, or 0 for PAGE_BYTES_MAX.  The first item is
+     * returned even if it is larger. */
+    uint32_t bytes_max;
+    /* If not 0, the list fails with ERR_TOO_LARGE instead of reading a value above this size. */
+    uint64_t value_max;
+    /* If not NULL, this function is called with `arg` for each key, and may skip the key. */
+    list_filter_fn *filter;
+    const void *arg;
+};
+
+/* Computes the range of keys that the query's `start`, `end` and `prefix` allow together.  *lower
+ * is included and *upper is excluded, and an empty slice means no bound.  The bounds point into the
+ * query's keys or into `buf`, which must have KEY_SIZE_MAX bytes. */
+void list_query_range(const struct list_query *query, unsigned char *buf, struct slice *lower,
+                      struct slice *upper);
+/* Returns a query for the keys that `op` covers.  Its scope must be SCOPE_PREFIX or SCOPE_RANGE. */
+struct list_query list_query_of(const struct kv_op *op);
+
+/* One page of a list, and the progress of the calls that fill it.  Zero it before the first
+ * call. */
+struct list_result {
+    struct kv_page items;
+    uint64_t n; /* The number of items, or for a `count_only` query the number of keys. */
+    /* How many keys a `changed_only` query has passed over because they did not change.  This
+     * number differs between nodes, because they remove compacted deletes at different times. */
+    uint64_t unchanged;
+    /* True if the page is finished.  False if the work budget ran out first: then call
+     * statemachine_list again with the same arguments. */
+    bool complete;
+    bool more; /* True if the page is complete and the range has further keys. */
+    /* The key after which the list continues.  If `more` is set, this is the page's last key. */
+    struct blob *last;
+    /* Used only by statemachine_list.  After the list has skipped a folder or a range that the
+     * client may not read, this is the key where the remaining range begins. */
+    struct blob *bound;
+};
+/* Frees the memory that `result` holds, and zeroes it for reuse. */
+void list_result_clear(struct list_result *result);
+
+/* Lists or counts the keys that `query` selects, as of `view`, a position in the history.  Stops
+ * when the time budget `*work` is spent, so call it again until result->complete is set. */
+MUST_CHECK enum err statemachine_list(struct statemachine *sm, struct kv_position view,
+                                      const struct list_query *query, struct list_result *result,
+                                      uint64_t *work);
+
+/* Selects the changes that statemachine_changes returns, which are the events of a watch. */
+struct changes_query {
+    /* Only changes of keys from `lower` up to, but not including, `upper` are returned.  An empty
+     * slice means no bound. */
+    struct slice lower, upper;
+    /* Changes in this revision and later ones also carry the version that they replaced, unless
+     * this node may already have deleted that version after a compaction.  If 0, no change carries
+     * it. */
+    uint64_t previous_from;
+    bool keys_only;
+    /* Once the output has this many bytes, the call stops at the end of the current revision. */
+    size_t bytes_max;
+    /* The call stops in the middle of a revision once it has examined this many bytes of it. */
+    size_t revision_bytes_max;
+    struct slice match; /* If not empty, only keys that match this pattern (pattern.h) count. */
+    /* If not 0, the call stops at the end of a revision once it has spent this many units of its
+     * time budget `*work`.  Passing a smaller `*work` would stop it too.  But `*work` cannot drop
+     * below 0, so the caller would not learn how much the last revision really cost. */
+    uint64_t work_max;
+};
+/* Appends to `out` the changes that `query` selects, oldest first, starting at the position *at.
+ * Advances *at past all changes that it has examined, at most to the end of
+ * statemachine_applied_revision.  The time budget `*work` is checked only between revisions.
+ *
+ * Returns ERR_COMPACTED if this node may have deleted the changes at *at, or if *at lies in a
+ * revision that an import from etcd has copied without its history. */
+MUST_CHECK enum err statemachine_changes(struct statemachine *sm, const struct changes_query *query,
+                                         struct kv_position *at, struct kv_page *out,
+                                         uint64_t *work);
+
+/* Selects the changes that statemachine_history returns.  The history consists of the changes after
+ * the compaction revision, and of the versions that were current at that revision. */
+struct history_query {
+    struct slice key;    /* The key whose history is wanted.  If it is empty, `prefix` applies. */
+    struct slice prefix; /* If `key` is empty, the history covers all keys with this prefix. */
+    /* Only changes before this position are returned, which lets a client ask for the next page.
+     * If its revision is 0, the page begins with the newest change. */
+    struct kv_position before;
+    bool keys_only;
+    /* The most changes to return, at least 1.  A page also ends at PAGE_BYTES_MAX bytes. */
+    uint32_t limit;
+    /* The history of a prefix has to scan the changes of all keys.  Its page ends after scanning
+     * this many bytes, however few changes have matched. */
+    uint64_t examined_max;
+};
+
+/* One page of a history, and the progress of the calls that fill it.  Zero it before the first
+ * call. */
+struct history_result {
+    struct kv_page changes; /* The changes, newest first.  Read them with kv_page_next_change. */
+    /* The wall-clock time of each of the `n` changes, or 0 where it is unknown. */
+    uint64_t *times_ms;
+    uint32_t n;
+    /* True if the page is finished.  False if the work budget ran out first: then call
+     * statemachine_history again with the same arguments. */
+    bool complete;
+    bool more; /* True if the page is complete and older changes may exist. */
+    /* If `more` is set, pass this position as history_query.before to get the next page. */
+    struct kv_position before;
+    /* The history is complete from this revision on.  Older changes are lost to compaction. */
+    struct moment oldest;
+    uint64_t examined_bytes;
+};
+/* Frees the memory that `result` holds, and zeroes it for reuse. */
+void history_result_clear(struct history_result *result);
+
+/* Reads one page of the history of a key or a prefix, from statemachine_applied_revision or
+ * query->before backward.  Call it again until result->complete is set.  A compaction between two
+ * calls is not an error; it only shortens the history. */
+MUST_CHECK enum err statemachine_history(struct statemachine *sm, const struct history_query *query,
+                                         struct history_result *result, uint64_t *work);
+
+/* The progress and the results of a transaction that only reads (command_is_readonly).  Such a
+ * transaction does not go through the log.  It reads the revision that was the latest when it
+ * began, and may even continue on a new state machine after a snapshot was installed. */
+struct program_run;
+struct program_run *program_run_new(void);
+void program_run_free(struct program_run *run); /* Does nothing if `run` is NULL. */
+/* Runs the read-only transaction `command` until the time budget `*work` is spent.  Call it again
+ * with the same arguments until it sets *done.  `result` is what applying the command from the log
+ * would give, and points into `run`.  Returns ERR_COMPACTED if this node has meanwhile begun to
+ * delete versions that the transaction needs (see program_run_oldest). */
+MUST_CHECK enum err statemachine_query(struct statemachine *sm, struct program_run *run,
+                                       struct slice command, uint64_t *work,
+                                       struct command_result *result, bool *done);
+/* Returns the revision at which the transaction began, or 0 if it is not in progress. */
+uint64_t program_run_revision(const struct program_run *run);
+/* Returns the oldest revision that the transaction reads. */
+uint64_t program_run_oldest(const struct program_run *run);
+/* Returns the size of the results that the transaction has collected so far. */
+size_t program_run_bytes(const struct program_run *run);
+
+/* ---- the times of revisions (src/statemachine/mvcc/times.c)
+ *
+ * A revision has the time stamp of its log entry.  If the previous revision has a later time and is
+ * not compacted, the revision gets that time instead, so times do not go backward. */
+
+/* Returns the oldest revision that a new read can see, with its time. */
+struct moment statemachine_oldest(const struct statemachine *sm);
+/* Finds the revision that `when` refers to, and its time.  For a time, this is the last revision at
+ * or before that time.  An age, such as 15m, counts back from `now_ms`.
+ *
+ * Returns ERR_COMPACTED, with the oldest readable revision in *out, if `when` is older than that
+ * revision.  Returns ERR_OUT_OF_RANGE, with the latest revision in *out, for a future revision. */
+MUST_CHECK enum err statemachine_resolve(struct statemachine *sm, struct when when, uint64_t now_ms,
+                                         struct moment *out);
+
+#endif

@@ -1,0 +1,40 @@
+/* auth_store.h - applies commands about roles and tokens, and checks the permissions of other
+ * commands. */
+#ifndef STATEMACHINE_AUTH_AUTH_STORE_H
+#define STATEMACHINE_AUTH_AUTH_STORE_H
+
+#include <holdfast/auth.h>
+#include <holdfast/command.h>
+#include <holdfast/command_result.h>
+#include <holdfast/err.h>
+#include <holdfast/log_record.h>
+
+#include <stdint.h>
+
+struct statemachine;
+
+MUST_CHECK enum err auth_store_load(struct statemachine *sm);
+void auth_store_fini(struct statemachine *sm);
+/* Applies a command that changes roles or tokens.  Also accepts COMMAND_TIME, which does nothing
+ * here. */
+void auth_store_apply(struct statemachine *sm, const struct record *entry,
+                      const struct command *command, uint64_t *work, struct command_result *result);
+/* Checks that the token named in `command` may run the command.  Returns ERR_UNAUTHENTICATED if the
+ * token does not exist, or has expired by `time_ms` or by the state's clock.  Returns ERR_FORBIDDEN
+ * if a permission is missing, and for a transaction sets *failed_op to the operation's index.
+ *
+ * Ending a lease also needs write access to the lease's keys, which leases_authorize checks
+ * later. */
+enum err auth_store_authorize(const struct statemachine *sm, uint64_t time_ms,
+                              const struct command *command, uint32_t *failed_op);
+/* Sets *out to the permissions of `token`, which are valid until the next entry is applied.  An
+ * unknown token has no permissions. */
+void auth_store_rights(const struct statemachine *sm, uint64_t token, struct auth_rights *out);
+/* Must be called after each applied entry.  Advances the replicated clock by which tokens expire to
+ * the entry's time stamp. */
+void auth_store_applied(struct statemachine *sm, const struct record *entry);
+/* Puts the replicated clock by which tokens expire into the write buffer.  Must be called before
+ * each flush. */
+void auth_store_save_clock(struct statemachine *sm);
+
+#endif

@@ -1,0 +1,88 @@
+/* lease_store.h - changes the leases, and the bindings of keys to leases, while entries are
+ * applied. */
+#ifndef STATEMACHINE_LEASE_LEASE_STORE_H
+#define STATEMACHINE_LEASE_LEASE_STORE_H
+
+#include "../mvcc/updates.h"
+
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/command.h>
+#include <holdfast/command_lease.h>
+#include <holdfast/command_program.h>
+#include <holdfast/command_result.h>
+#include <holdfast/err.h>
+#include <holdfast/statemachine_reads.h>
+
+struct statemachine;
+
+MUST_CHECK enum err leases_load(struct statemachine *sm);
+void leases_fini(struct statemachine *sm);
+void leases_grant(struct statemachine *sm, const struct command *command,
+                  struct command_result *result);
+/* Applies a COMMAND_RENEW_LEASE, which records that the current leader may answer keepalives for
+ * this lease.  Returns ERR_NO_LEASE if the lease does not exist. */
+enum err leases_renew(struct statemachine *sm, uint64_t id);
+/* Applies a COMMAND_LEASE_TIME.  Adds the leader's elapsed time to statemachine_lease_clock, and
+ * starts measuring the time without a keepalive for leases that have had none in this term. */
+void leases_advance_clock(struct statemachine *sm, const struct command *command, uint64_t *work);
+/* Treats all leases as renewed in the current term, so that each gets its full time to live
+ * again. */
+void leases_forget_silence(struct statemachine *sm);
+/* Restarts the lease of each key that a KV_TOUCH in `command` names.  This cannot be rolled back,
+ * so call it only after the whole transaction has succeeded. */
+void leases_touch(struct statemachine *sm, const struct command *command,
+                  const struct command_result *result);
+/* Checks whether a COMMAND_END_LEASE may proceed.  Returns ERR_NO_LEASE if the lease does not
+ * exist, or was granted again since the command was made.  Returns ERR_CONDITION_FAILED if the
+ * command ends only an unused lease, and the lease has keys. */
+enum err leases_check_end(const struct statemachine *sm, const struct command *command);
+/* Returns true if `key` has the form NAME/LEASE of a lock's key (lock_key.h), and that lease
+ * exists. */
+bool leases_is_lock_key(const struct statemachine *sm, struct slice key);
+/* Removes a lease, whose keys must be gone already.  Does nothing if the lease does not exist. */
+void leases_drop(struct statemachine *sm, uint64_t id);
+
+/* Prepares the lease op->lease before a put binds a key to it.  `as` is the id of the requester's
+ * token, or 0 to check no permissions.
+ *
+ * If `op` has a time to live, creates the lease for this key alone.  That fails with
+ * ERR_BAD_REQUEST if the id is in use, and with ERR_TOO_LARGE if there are too many leases.
+ *
+ * Otherwise returns ERR_NO_LEASE unless the lease exists and accepts further keys.  The requester
+ * must be allowed to write all keys of the lease, which leases_authorize checks. */
+enum err leases_prepare(struct statemachine *sm, const struct kv_op *op, uint64_t as,
+                        uint64_t *work, int64_t *read_left);
+/* Returns ERR_FORBIDDEN unless `token` is 0 or has `access` to every key of lease `id`.  Subtracts
+ * the cost of the check from the time budget `*work`, and from `*read_left`, the amount that the
+ * transaction may still read.  Returns ERR_TOO_LARGE if `*read_left` becomes negative. */
+MUST_CHECK enum err leases_authorize(struct statemachine *sm, uint64_t id, uint64_t token,
+                                     enum auth_access access, uint64_t *work, int64_t *read_left);
+/* Unbinds `key` from the lease `from`, and binds it to the lease `to`.  An id of 0 means no
+ * lease. */
+void leases_move(struct statemachine *sm, struct slice key, uint64_t from, uint64_t to);
+/* A callback for mvcc_undo, with the state machine as its `arg`.  It binds a key to its previous
+ * lease again when a change is rolled back. */
+lease_undo_fn leases_undo_move;
+/* Like leases_undo_move, for a restore that rolls back committed revisions.  If the key's previous
+ * lease has ended in the meantime, this callback creates the lease again. */
+lease_undo_fn leases_undo_past_move;
+/* Like leases_move, for a key that is imported from etcd.  If the lease `to` is unknown, creates a
+ * placeholder, which lasts as long as it has keys.  Does not check LEASES_MAX. */
+void leases_move_imported(struct statemachine *sm, struct slice key, uint64_t from, uint64_t to);
+/* Creates a lease that is imported from etcd, or turns its placeholder into an ordinary lease.  The
+ * lease gets its full time to live.  Does not check LEASES_MAX. */
+void leases_set_imported(struct statemachine *sm, const struct lease_info *info);
+/* Turns all leases back into placeholders, which last only as long as they have keys.  An import
+ * does this before it copies etcd's current leases. */
+void leases_reset_imported(struct statemachine *sm);
+/* Lists a page of at most `bytes_max` bytes of the keys that are bound to lease `id`.  Starts after
+ * result->last if that is set, and otherwise after the key `after`.  Call it again until
+ * result->complete is set. */
+MUST_CHECK enum err leases_list_keys(struct statemachine *sm, uint64_t id, struct slice after,
+                                     size_t bytes_max, struct list_result *result, uint64_t *work);
+/* Must be called after each applied entry.  Removes the leases that were created for a single key
+ * with a time to live, and whose key has been deleted or has left the lease. */
+void leases_applied(struct statemachine *sm, uint64_t *work);
+
+#endif

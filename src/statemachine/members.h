@@ -1,0 +1,20 @@
+/* members.h - stores the name and addresses that each member has announced. */
+#ifndef STATEMACHINE_MEMBERS_H
+#define STATEMACHINE_MEMBERS_H
+
+#include <holdfast/blob.h>
+#include <holdfast/command.h>
+#include <holdfast/err.h>
+#include <holdfast/raft.h>
+
+struct statemachine;
+
+MUST_CHECK enum err members_load(struct statemachine *sm);
+void members_fini(struct statemachine *sm);
+/* Stores `command`, an encoded COMMAND_ANNOUNCE whose decoded content is `member`.  Returns
+ * ERR_TOO_LARGE if MEMBERS_MAX other members are stored already. */
+enum err members_announce(struct statemachine *sm, const struct member_info *member,
+                          struct slice command);
+void members_forget(struct statemachine *sm, raft_id id);
+
+#endif

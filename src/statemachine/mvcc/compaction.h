@@ -1,0 +1,37 @@
+/* compaction.h - moves the compaction revision, and deletes the versions that this makes
+ * unreadable.
+ *
+ * That deletion is called the *sweep*.  It removes the versions that no read of revision
+ * mvcc->horizon or later needs. */
+#ifndef STATEMACHINE_MVCC_COMPACTION_H
+#define STATEMACHINE_MVCC_COMPACTION_H
+
+#include "mvcc.h"
+#include "rows.h"
+
+#include <holdfast/err.h>
+#include <holdfast/kv.h>
+
+/* Makes `revision` the oldest revision that new reads may ask for, but deletes nothing yet.
+ * Returns ERR_COMPACTED if it is not above the current compaction revision, and ERR_OUT_OF_RANGE if
+ * it does not exist yet.  Any other error is a failure of the store. */
+MUST_CHECK enum err mvcc_compact(struct mvcc *mvcc, uint64_t revision);
+/* Finds the latest revision at which a compaction keeps at least `bytes` of changes, or drops only
+ * revisions from before `time_ms`.  The comment of statemachine_find_compaction has the details. */
+MUST_CHECK enum err mvcc_find_compaction(struct mvcc *mvcc, uint64_t bytes, uint64_t time_ms,
+                                         uint64_t *revision);
+/* Raises the latest revision to `revision` without changing a key, and compacts all history before
+ * it.  Even reads that are in progress can no longer see older revisions. */
+void mvcc_jump(struct mvcc *mvcc, uint64_t revision, uint64_t time_ms);
+/* Reads the last change of the latest revision.  Returns ERR_NOT_FOUND if that revision has
+ * none. */
+MUST_CHECK enum err mvcc_latest_change(struct mvcc *mvcc, struct change_row *out);
+void mvcc_begin_sweep(struct mvcc *mvcc, uint64_t revision);
+/* An import calls this after it has added a delete at the position `added`, at the end of revision
+ * mvcc->horizon.  Makes sure that the sweep (the removal of compacted versions) visits that delete,
+ * even if it had finished.  Otherwise the replaced version would stay until the next compaction,
+ * which may never come in a full store. */
+void mvcc_extend_sweep(struct mvcc *mvcc, struct kv_position added);
+MUST_CHECK enum err mvcc_sweep(struct mvcc *mvcc, uint64_t *work);
+
+#endif

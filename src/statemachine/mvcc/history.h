@@ -1,0 +1,16 @@
+/* history.h - reads the past changes of a key or a prefix, newest first. */
+#ifndef STATEMACHINE_MVCC_HISTORY_H
+#define STATEMACHINE_MVCC_HISTORY_H
+
+#include "mvcc.h"
+
+#include <holdfast/err.h>
+#include <holdfast/statemachine_reads.h>
+
+#include <stdint.h>
+
+/* Implements statemachine_history, whose comment has the contract. */
+MUST_CHECK enum err mvcc_history(struct mvcc *mvcc, const struct history_query *query,
+                                 struct history_result *result, uint64_t *work);
+
+#endif

@@ -1,0 +1,24 @@
+/* ranges.h - lists or counts the keys of a range, at any position in the history. */
+#ifndef STATEMACHINE_MVCC_RANGES_H
+#define STATEMACHINE_MVCC_RANGES_H
+
+#include "mvcc.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/kv.h>
+#include <holdfast/statemachine_reads.h>
+
+/* Implements statemachine_list, whose comment has the contract.  Transactions also call it for
+ * every comparison, list and delete of a range. */
+MUST_CHECK enum err mvcc_list(struct mvcc *mvcc, struct kv_position view,
+                              const struct list_query *query, struct list_result *result,
+                              uint64_t *work);
+/* Empties the page in `result`, but keeps its position.  The next mvcc_list then fills it with the
+ * following keys, even if the page was complete. */
+void list_result_continue(struct list_result *result);
+void list_result_set_last(struct list_result *result, struct slice key);
+/* Marks a full page as complete, and records that more keys follow after its last item. */
+void list_result_end_with_more(struct list_result *result);
+
+#endif

@@ -1,0 +1,23 @@
+/* times.h - converts between revisions and the wall-clock times at which they were made. */
+#ifndef STATEMACHINE_MVCC_TIMES_H
+#define STATEMACHINE_MVCC_TIMES_H
+
+#include "mvcc.h"
+
+#include <holdfast/err.h>
+#include <holdfast/when.h>
+
+/* Returns the oldest revision that a new read may ask for, with its time. */
+struct moment mvcc_oldest(const struct mvcc *mvcc);
+/* Finds the wall-clock time of `revision`.  Returns ERR_COMPACTED if the revision is before the
+ * compaction revision, and ERR_OUT_OF_RANGE if it does not exist yet. */
+MUST_CHECK enum err mvcc_revision_time(struct mvcc *mvcc, uint64_t revision, uint64_t *time_ms);
+/* Finds the revision that a time, an age or a revision number refers to.  The comment of
+ * statemachine_resolve has the contract. */
+MUST_CHECK enum err mvcc_resolve(struct mvcc *mvcc, struct when when, uint64_t now_ms,
+                                 struct moment *out);
+/* Sets the time of the next revision from the time stamp of its log entry.  Must be called before
+ * the entry changes any key. */
+void mvcc_set_time(struct mvcc *mvcc, uint64_t entry_ms);
+
+#endif

@@ -1,0 +1,17 @@
+/* tombstones.h - moves a scan of a table past deleted keys that are still in the write buffer. */
+#ifndef STATEMACHINE_MVCC_TOMBSTONES_H
+#define STATEMACHINE_MVCC_TOMBSTONES_H
+
+#include "mvcc.h"
+#include "tables.h"
+
+#include <holdfast/err.h>
+
+#include <stdint.h>
+
+/* Advances `walk` past the keys that the write buffer marks as deleted, to the next row that
+ * exists. The walk must go forward over TABLE_KEYS or TABLE_LEASE_KEYS.  If the time budget `*work`
+ * runs out first, the walk stays on a deleted key. */
+MUST_CHECK enum err mvcc_pass_tombstones(struct mvcc *mvcc, struct walk *walk, uint64_t *work);
+
+#endif

@@ -1,0 +1,51 @@
+/* updates.h - changes keys in the next revision, and commits that revision or rolls it back.
+ *
+ * Reads do not see the changes until mvcc_commit. */
+#ifndef STATEMACHINE_MVCC_UPDATES_H
+#define STATEMACHINE_MVCC_UPDATES_H
+
+#include "mvcc.h"
+#include "rows.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/err.h>
+#include <holdfast/kv.h>
+
+/* Adds a put of `key` to the next revision.  `before` is the key's current row in TABLE_KEYS, or
+ * NULL if the key does not exist.  Sets *after to the new row.  `value` may point into the store or
+ * the write buffer. */
+MUST_CHECK enum err mvcc_put(struct mvcc *mvcc, struct slice key, const struct index_row *before,
+                             struct slice value, uint64_t lease, struct index_row *after,
+                             uint64_t *work);
+/* Adds a delete of `key` to the next revision.  The key must exist, and `before` is its current row
+ * in TABLE_KEYS. */
+void mvcc_delete(struct mvcc *mvcc, struct slice key, const struct index_row *before,
+                 uint64_t *work);
+/* mvcc_undo calls this function for each change that it rolls back.  `had` is the lease that the
+ * change gave to `key`, and `has` is the lease that the key has again.  0 means no lease. */
+typedef void lease_undo_fn(void *arg, struct slice key, uint64_t had, uint64_t has);
+/* Rolls back the last change of the uncommitted revision, and reports the key's leases to `fn`. */
+MUST_CHECK enum err mvcc_undo(struct mvcc *mvcc, lease_undo_fn *fn, void *arg, uint64_t *work);
+/* Makes the uncommitted revision readable before it is finished.  The caller promises that all its
+ * remaining changes are deletes of the keys from `lower` up to `upper`.  Reads of the revision then
+ * skip that range, and need not wait for a delete that may take seconds. */
+void mvcc_publish_range_delete(struct mvcc *mvcc, struct slice lower, struct slice upper);
+void mvcc_publish_lease_end(struct mvcc *mvcc,
+                            /* Like mvcc_publish_range_delete, if the remaining changes delete the
+                             * keys that are bound to `lease`. */
+                            uint64_t lease);
+/* Finishes the next revision, so that reads see it.  If no key was changed, no revision is made. */
+void mvcc_commit(struct mvcc *mvcc);
+/* Inserts a key that is imported from etcd at its old revision, item->revision, without making a
+ * new revision.  The key must not exist, item->revision must not be in the future, and the whole
+ * history must be compacted (mvcc_jump).  `sub` becomes the change's number within its revision,
+ * and must be higher than that of any change so far. */
+MUST_CHECK enum err mvcc_load(struct mvcc *mvcc, const struct kv_item *item, uint32_t sub,
+                              struct index_row *after, uint64_t *work);
+/* Removes a key during an import from etcd, without making a new revision.  `before` is the key's
+ * row in TABLE_KEYS.  The rules of mvcc_load for `sub` and for the history apply here too. */
+void mvcc_unload(struct mvcc *mvcc, struct slice key, const struct index_row *before, uint32_t sub,
+                 uint64_t *work);
+void mvcc_fini(struct mvcc *mvcc);
+
+#endif

@@ -1,0 +1,86 @@
+/* work.h - estimates the processor time that reading the tables takes.
+ *
+ * The event loop must not be blocked for long.  So each long operation gets a budget in `*work`,
+ * subtracts the cost of each step from it, and pauses when it reaches 0.  The costs are
+ * estimated, in *units of work* of about 50 ns.  docs/internals/WORK.md has more. */
+#ifndef STATEMACHINE_MVCC_WORK_H
+#define STATEMACHINE_MVCC_WORK_H
+
+#include "mvcc.h"
+#include "tables.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/limits.h>
+#include <holdfast/pattern.h>
+#include <holdfast/state_store.h>
+#include <holdfast/statemachine.h>
+
+enum {
+    WORK_ITEM = 3,    /* The cost of verifying, decoding and copying one row of TABLE_KEYS. */
+    WORK_CHANGE = 4,  /* The cost of stepping to the next row of TABLE_REVISIONS and decoding it. */
+    WORK_LOOKUP = 16, /* The cost of one search for a key in a table. */
+    WORK_PERMISSION = 8,   /* The cost of finding a key in a client's permissions. */
+    WORK_READ_BYTES = 256, /* Verifying and copying this many bytes costs one unit. */
+    WORK_MATCH_STEPS = 16, /* This many steps of pattern_matches cost one unit. */
+    /* The store splits a key into segments of KEY_SEGMENT_SIZE bytes.  This is the extra cost of
+     * each segment after the first. */
+    WORK_SEGMENT = 4 * WORK_LOOKUP,
+};
+
+static inline uint64_t key_extra_segments(struct slice key)
+{
+    return key.size > KEY_SEGMENT_SIZE ? (key.size - 1) / KEY_SEGMENT_SIZE : 0;
+}
+
+/* Returns how much more time it takes to find or skip `key` than a short key, in units of work. */
+static inline uint64_t key_extra_work(struct slice key)
+{
+    return WORK_SEGMENT * key_extra_segments(key);
+}
+
+static inline void work_spend(uint64_t *work, uint64_t amount)
+{
+    *work -= amount < *work ? amount : *work;
+}
+
+/* Returns the total cost of the store's reads that callers cannot predict, in units of work (50
+ * ns): waits for the disk, and verifying the segments of long keys.  The store measures both. */
+static inline uint64_t store_work(const struct state_store *store)
+{
+    return WORK_PER_US * store->waited_us + WORK_LOOKUP * store->verified_segments;
+}
+
+/* Subtracts `amount` from the time budget `*work`, plus any time that the store has waited for the
+ * disk or spent on long keys since the last call.  Every loop that reads rows must call this
+ * function, or a slow disk would let the loop run far beyond its budget. */
+static inline void mvcc_spend(struct mvcc *mvcc, uint64_t *work, uint64_t amount)
+{
+    uint64_t total = store_work(mvcc->tables.store);
+    amount += total - mvcc->store_work_spent;
+    mvcc->store_work_spent = total;
+    mvcc->rows_work += amount;
+    work_spend(work, amount);
+}
+
+/* Compiles the key pattern `match` into `buf`, and returns `buf`.  Returns NULL if `match` is
+ * empty. */
+static inline const struct pattern *mvcc_compile(struct slice match, struct pattern *buf,
+                                                 uint64_t *work)
+{
+    if (match.size == 0)
+        return NULL;
+    pattern_compile(buf, match);
+    work_spend(work, WORK_LOOKUP * buf->words);
+    return buf;
+}
+
+/* Subtracts from the time budget `*work` the cost of moving `walk` past its current key. */
+static inline void mvcc_spend_step(struct mvcc *mvcc, const struct walk *walk, uint64_t *work)
+{
+    uint64_t amount = 1 + key_extra_work(walk->key);
+    if (walk->is_tombstone)
+        mvcc->wasted_work += amount;
+    mvcc_spend(mvcc, work, amount);
+}
+
+#endif

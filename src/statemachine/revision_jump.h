@@ -1,0 +1,17 @@
+/* revision_jump.h - raises the revision of a restored or recovered cluster above all revisions
+ * that the old cluster can have issued. */
+#ifndef STATEMACHINE_REVISION_JUMP_H
+#define STATEMACHINE_REVISION_JUMP_H
+
+#include <holdfast/err.h>
+
+#include <stdint.h>
+
+struct statemachine;
+
+MUST_CHECK enum err jump_load(struct statemachine *sm);
+/* Raises the revision to the one that jump_target computes for `time_ms`, and compacts all earlier
+ * history.  No revision may be partly applied. */
+void jump_apply(struct statemachine *sm, uint64_t min_revision, uint64_t time_ms);
+
+#endif
