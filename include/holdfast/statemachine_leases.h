@@ -34,7 +34,9 @@ struct lease {
     /* How many keys are bound to the lease, including the changes of a partly applied entry. */
     uint64_t n_keys;
     uint64_t renewal, silent_since_ms;
-    /* The remaining fields are not replicated.  The node sets them while it is the leader. */
+
+    /* ---- fields that are not replicated, which the node sets while it is the leader */
+
     /* When the leader next checks the lease for expiry.  Set it only with
      * statemachine_lease_due. */
     uint64_t due_ms;

@@ -165,10 +165,10 @@ static enum err apply_entry(struct statemachine *sm, const struct record *entry,
 {
     enum err err = OK;
     *done = false;
-    if (!is_running(sm) &&
-        /* Changes without a running transaction come from a loaded state that was flushed in the
-         * middle of an entry.  Roll them back before the entry is applied from its beginning. */
-        sm->mvcc.unfinished_changes > 0)
+    /* If the next revision has changes although no transaction is running, the state was loaded
+     * from a flush in the middle of an entry.  Roll those changes back before the entry starts
+     * over. */
+    if (!is_running(sm) && sm->mvcc.unfinished_changes > 0)
         return program_roll_back(sm, work);
     if (sm->awaits_jump)
         jump_apply(sm, sm->jump_min_revision, entry->time_ms);

@@ -126,9 +126,9 @@ enum err statemachine_list(struct statemachine *sm, struct kv_position view,
 enum err statemachine_changes(struct statemachine *sm, const struct changes_query *query,
                               struct kv_position *at, struct kv_page *out, uint64_t *work)
 {
+    /* An import from etcd has filled `loaded_revision` with copies of keys.  They are not the
+     * changes that etcd made in that revision, so a watch must not report them. */
     if (at->revision > 0 && at->revision == sm->import.loaded_revision)
-        /* An import from etcd filled this revision with copies of keys.  They are not the changes
-         * that etcd made in the revision, so a watch must not report them. */
         return ERR_COMPACTED;
     return end_read(sm, mvcc_changes(&sm->mvcc, query, at, out, work));
 }

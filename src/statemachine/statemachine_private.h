@@ -42,8 +42,8 @@ enum { INLINE_BYTES_MAX = 64 * 1024 };
  * this size. */
 enum { RESULT_HEAD_BYTES = 64 };
 
-/* The cost, in units of processor time (WORK.md in docs/internals), of changing one lease, token or
- * stored result.  It covers two searches: for the row, and for its copy in memory. */
+/* The estimated processor time to change one lease, token or stored result, in units of about
+ * 50 ns.  It covers two searches: for the row, and for its copy in memory. */
 enum { WORK_RECORD = 2 * WORK_LOOKUP };
 
 struct member {
@@ -69,12 +69,13 @@ struct import_state {
 };
 
 struct statemachine {
-    /* The first group of fields is replicated: equal on all nodes at the same applied index. */
+    /* ---- replicated fields, which are equal on all nodes at the same applied index */
+
     raft_index applied;
     raft_term applied_term;
     struct mvcc mvcc;
     uint32_t n_members;
-    struct member members[MEMBERS_MAX]; /* Sorted by id. */
+    struct member members[MEMBERS_MAX]; /* The members are sorted by id. */
     struct identities *identities;
     struct leases *leases;
     struct saved_results *saved_results;
@@ -99,11 +100,13 @@ struct statemachine {
     uint64_t protections, stored_protections;
     struct import_state import;
     uint64_t charge_limit, quota;
-    /* The result of meta_digest_of after the last completely applied entry. */
+    /* A checksum of the replicated counters (meta_digest_of), as they were after the last
+     * completely applied entry. */
     uint64_t meta_digest;
 
-    /* The next group of fields is local to this node, so no command's result may depend on it. */
-    bool is_flushing;          /* True while the store writes the sealed write buffer. */
+    /* ---- fields that are local to this node, so no command's result may depend on them */
+
+    bool is_flushing;          /* True while the store writes a batch of changes to the disk. */
     raft_index sealed_applied; /* The applied index that the flush in progress makes durable. */
     raft_index durable;
     /* The revision up to which compacted versions are deleted (mvcc.swept), as recorded by the
@@ -122,7 +125,8 @@ struct statemachine {
     bool failed;
     bool urgent; /* True if the write buffer has a change that should be flushed without delay. */
 
-    /* The last group of fields belongs to the log entry that is being applied. */
+    /* ---- fields for the log entry that is being applied */
+
     raft_term term;
     struct program_run *run;
     /* These four fields keep the values that mvcc.keys, mvcc.tables.sum, mvcc.charged and

@@ -29,7 +29,9 @@ struct check {
     struct statemachine *sm;
     enum state_table table;
     uint64_t sum, keys, data_bytes, prepaid;
-    uint64_t offset;  /* The `offset` that the next change must have if no change is missing. */
+    /* The total size of the changes so far.  Each change stores this total as its `offset`, so a
+     * mismatch shows that a change is missing. */
+    uint64_t offset;
     uint64_t time_ms; /* The time of the previous change.  The next change must not be older. */
     /* The checksums of all changes, minus the checksums of the changes that links and index rows
      * point to.  The result is 0 if exactly one link points to each change. */

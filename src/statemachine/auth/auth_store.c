@@ -51,8 +51,8 @@ struct token {
 
 struct identities {
     uint32_t n_roles, n_tokens;
-    struct role *roles[ROLES_MAX];    /* Sorted by name. */
-    struct token *tokens[TOKENS_MAX]; /* Sorted by id. */
+    struct role *roles[ROLES_MAX];    /* The roles are sorted by name. */
+    struct token *tokens[TOKENS_MAX]; /* The tokens are sorted by id. */
     struct token *by_name[TOKENS_MAX];
     /* The stored command that enabled authentication, or NULL while it is not enabled. */
     struct blob *enabled;
@@ -192,8 +192,8 @@ static bool has_expired(const struct auth_token *token, uint64_t now_ms)
 
 static void find_next_expiry(struct identities *all)
 {
-    /* This function also runs when a token has just expired.  That changes permissions, although no
-     * row changes. */
+    /* This function is also called when a token has just expired.  The expiry changes no row, so
+     * count it here, to make the node check the permissions of waiting requests again. */
     all->changes++;
     all->next_expiry_ms = 0;
     for (uint32_t i = 0; i < all->n_tokens; i++) {

@@ -55,9 +55,10 @@ static enum err read_walked(struct mvcc *mvcc, struct walk *walk, const struct c
         struct change_row row;
         if (!change_row_decode(walk->key, walk->row, &row))
             return ERR_CORRUPT;
+        /* Each change records the total size of all earlier changes as its `offset`, so a mismatch
+         * means that a change is missing.  Compaction has deleted nothing after mvcc->horizon, so
+         * the store is damaged. */
         if (revision > mvcc->horizon && row.offset != next_offset)
-            /* A gap in the offsets means that a change is missing.  Compaction has deleted nothing
-             * after mvcc->horizon, so the store is damaged. */
             return ERR_CORRUPT;
         next_offset = row.offset + change_row_weight(&row);
         bool has_enough = false;

@@ -11,7 +11,9 @@
 
 #include <stdint.h>
 
-/* Implements statemachine_changes, whose comment has the contract. */
+/* Appends to `out` the changes that `query` selects, starting at the position *at, and advances *at
+ * past the changes that it has examined.  Returns ERR_COMPACTED if this node may have deleted the
+ * changes at *at. */
 MUST_CHECK enum err mvcc_changes(struct mvcc *mvcc, const struct changes_query *query,
                                  struct kv_position *at, struct kv_page *out, uint64_t *work);
 

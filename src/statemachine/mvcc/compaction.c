@@ -303,9 +303,9 @@ static enum err sweep_change(struct mvcc *mvcc, const struct walk *walk, uint64_
     if (!change_row_decode(walk->key, walk->row, &change))
         return ERR_CORRUPT;
     work_spend(work, WORK_SWEEP + walk->row.size / WORK_READ_BYTES);
+    /* The size of the replaced version is not known without reading it.  Versions of a key tend to
+     * be similar in size, so the size of this change serves as an estimate. */
     if (change.replaces && change.previous.revision < mvcc->horizon)
-        /* The size of the replaced version is not known without reading it.  Versions of a key tend
-         * to be similar in size, so use the size of this change as an estimate. */
         queue(mvcc, change.previous, walk->row.size, false);
     bool goes_itself = change.version == 0 && change.at.revision < mvcc->horizon;
     if (goes_itself)

@@ -26,12 +26,16 @@ void mvcc_jump(struct mvcc *mvcc, uint64_t revision, uint64_t time_ms);
 /* Reads the last change of the latest revision.  Returns ERR_NOT_FOUND if that revision has
  * none. */
 MUST_CHECK enum err mvcc_latest_change(struct mvcc *mvcc, struct change_row *out);
+/* Schedules the deletion of the versions that no read of `revision` or later needs.  `revision` is
+ * capped at the compaction revision.  The previous such deletion must have finished. */
 void mvcc_begin_sweep(struct mvcc *mvcc, uint64_t revision);
 /* An import calls this after it has added a delete at the position `added`, at the end of revision
  * mvcc->horizon.  Makes sure that the sweep (the removal of compacted versions) visits that delete,
  * even if it had finished.  Otherwise the replaced version would stay until the next compaction,
  * which may never come in a full store. */
 void mvcc_extend_sweep(struct mvcc *mvcc, struct kv_position added);
+/* Deletes compacted versions until the time budget `*work` is spent.  When none is left, sets
+ * mvcc->swept to mvcc->horizon. */
 MUST_CHECK enum err mvcc_sweep(struct mvcc *mvcc, uint64_t *work);
 
 #endif

@@ -9,7 +9,8 @@
 
 #include <stdint.h>
 
-/* Implements statemachine_history, whose comment has the contract. */
+/* Reads one page of the changes that `query` selects.  Stops when the time budget `*work` is spent,
+ * so call it again until result->complete is set. */
 MUST_CHECK enum err mvcc_history(struct mvcc *mvcc, const struct history_query *query,
                                  struct history_result *result, uint64_t *work);
 

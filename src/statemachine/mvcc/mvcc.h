@@ -37,7 +37,8 @@ struct obsolete_change {
     uint32_t is_tombstone : 1;
 };
 
-/* A min-heap of compacted changes that wait to be deleted, oldest first.  All zeros is empty. */
+/* A min-heap of compacted changes that wait to be deleted, oldest first.  A zeroed struct is an
+ * empty heap. */
 struct sweep_queue {
     struct obsolete_change *heap;
     size_t n, capacity;
@@ -46,8 +47,10 @@ struct sweep_queue {
 struct mvcc {
     struct tables tables;
 
-    /* The first group of fields is equal on all nodes.  The fields above `revision` already include
-     * the changes of a revision that is only partly applied. */
+    /* ---- replicated fields, which are equal on all nodes
+     *
+     * Those above `revision` already include the changes of a revision that is partly applied. */
+
     /* How many changes have been made in the next revision, which is not committed yet. */
     uint32_t unfinished_changes;
     /* The number of keys that exist, and their total size as the quota counts it
@@ -67,7 +70,8 @@ struct mvcc {
     /* The wall-clock times of the revisions `revision` and `compacted`. */
     uint64_t revision_ms, compacted_ms;
 
-    /* The remaining fields are local to this node, so no command's result may depend on them. */
+    /* ---- fields that are local to this node, so no command's result may depend on them */
+
     /* No key was deleted after this position.  So a read of a later position can skip
      * TABLE_DELETED. */
     struct kv_position last_delete;
@@ -86,17 +90,18 @@ struct mvcc {
     struct kv_position sweep_at;
     /* The compacted changes that have been found, but not deleted yet. */
     struct sweep_queue obsolete;
-    /* The size of the changes that were compacted since `horizon` last moved. */
+    /* The size of the changes that were compacted since this node last began to delete compacted
+     * versions. */
     uint64_t unswept_bytes;
     /* The time, in units of about 50 ns, that reads have spent since the last flush on stepping
      * over deleted keys in the write buffer.  A high value triggers a flush, which removes those
      * keys. */
     uint64_t wasted_work;
-    /* The total of all costs that mvcc_spend has counted, including those that exceeded a
-     * budget. */
+    /* The estimated processor time of all reads of rows so far, in units of about 50 ns. mvcc_spend
+     * adds to it, even when the caller's time budget is already spent. */
     uint64_t rows_work;
-    /* The value of store_work at the last mvcc_spend, so that each wait for the disk is counted
-     * once. */
+    /* The store keeps a running total of its waits for the disk (store_work).  This is the part of
+     * that total which mvcc_spend has already subtracted from some caller's time budget. */
     uint64_t store_work_spent;
 };
 

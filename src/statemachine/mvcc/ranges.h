@@ -9,8 +9,9 @@
 #include <holdfast/kv.h>
 #include <holdfast/statemachine_reads.h>
 
-/* Implements statemachine_list, whose comment has the contract.  Transactions also call it for
- * every comparison, list and delete of a range. */
+/* Lists or counts the keys that `query` selects, as of the position `view`.  Stops when the time
+ * budget `*work` is spent, so call it again until result->complete is set.  Clients' lists come
+ * here through statemachine_list, and transactions call it for each range that they use. */
 MUST_CHECK enum err mvcc_list(struct mvcc *mvcc, struct kv_position view,
                               const struct list_query *query, struct list_result *result,
                               uint64_t *work);

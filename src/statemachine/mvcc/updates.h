@@ -30,10 +30,9 @@ MUST_CHECK enum err mvcc_undo(struct mvcc *mvcc, lease_undo_fn *fn, void *arg, u
  * remaining changes are deletes of the keys from `lower` up to `upper`.  Reads of the revision then
  * skip that range, and need not wait for a delete that may take seconds. */
 void mvcc_publish_range_delete(struct mvcc *mvcc, struct slice lower, struct slice upper);
-void mvcc_publish_lease_end(struct mvcc *mvcc,
-                            /* Like mvcc_publish_range_delete, if the remaining changes delete the
-                             * keys that are bound to `lease`. */
-                            uint64_t lease);
+/* Makes the uncommitted revision readable early, when its remaining changes only delete the keys
+ * that are bound to `lease`.  Reads of the revision then skip those keys. */
+void mvcc_publish_lease_end(struct mvcc *mvcc, uint64_t lease);
 /* Finishes the next revision, so that reads see it.  If no key was changed, no revision is made. */
 void mvcc_commit(struct mvcc *mvcc);
 /* Inserts a key that is imported from etcd at its old revision, item->revision, without making a

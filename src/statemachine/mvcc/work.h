@@ -38,13 +38,14 @@ static inline uint64_t key_extra_work(struct slice key)
     return WORK_SEGMENT * key_extra_segments(key);
 }
 
+/* Subtracts `amount` from the time budget `*work`, but never goes below 0. */
 static inline void work_spend(uint64_t *work, uint64_t amount)
 {
     *work -= amount < *work ? amount : *work;
 }
 
-/* Returns the total cost of the store's reads that callers cannot predict, in units of work (50
- * ns): waits for the disk, and verifying the segments of long keys.  The store measures both. */
+/* Returns the total cost of the store's reads that callers cannot predict, in units of about
+ * 50 ns: waits for the disk, and verifying the segments of long keys.  The store measures both. */
 static inline uint64_t store_work(const struct state_store *store)
 {
     return WORK_PER_US * store->waited_us + WORK_LOOKUP * store->verified_segments;

@@ -74,7 +74,7 @@ static bool is_after_last(const struct buffer_table *table, const struct buffer_
 /* The result of a search in a tree.  If `order` is 0, `node` has the key.  Otherwise the key would
  * be inserted as the left (order < 0) or right (order > 0) child of `node`. */
 struct place {
-    struct buffer_node *node; /* This is NULL if the tree is empty. */
+    struct buffer_node *node; /* `node` is NULL only if the tree is empty. */
     int order;
 };
 

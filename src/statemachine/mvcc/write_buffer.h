@@ -37,7 +37,7 @@ struct buffer_node {
     /* True if neither the store nor an older write buffer has this key.  Deleting the key then
      * simply removes this node, and leaves no tombstone. */
     bool is_new : 1;
-    uint32_t row_size;     /* This is 0 for a tombstone. */
+    uint32_t row_size;     /* A deleted key (a tombstone) has a row of size 0. */
     unsigned char bytes[]; /* Holds the key, followed by the row. */
 };
 
@@ -55,20 +55,20 @@ struct buffer_table {
 struct write_buffer {
     struct buffer_table tables[STATE_TABLES];
     size_t n;
-    /* Running totals for the fields of the same names in struct buffer_usage, which explains
-     * them. */
+    /* These totals measure the buffer's memory and the size of its flush.  buffer_usage_of copies
+     * them to the fields of the same names in struct buffer_usage (statemachine.h). */
     uint64_t bytes, appended_bytes, charge, segments, freed_bytes;
     /* Estimates of the LMDB pages that a flush rewrites, in sixteenths of a page: in
      * TABLE_REVISIONS, and in all other tables. */
     uint64_t revisions_page_shares, index_page_shares;
-    /* Callers set the next three fields before they write, to improve the estimate of how many LMDB
-     * pages the flush will rewrite. */
-    /* True while the caller changes consecutive keys, many of which share one page. */
+    /* A caller sets this while it changes consecutive keys.  Many of those share one LMDB page,
+     * which lowers the estimate of the pages that the flush will rewrite. */
     bool writes_adjacent_keys;
-    /* True while the caller inserts rows into the middle of TABLE_REVISIONS, instead of
-     * appending. */
+    /* A caller sets this while it inserts rows into the middle of TABLE_REVISIONS.  Unlike appended
+     * rows, those make the flush rewrite existing pages. */
     bool inserts_old_changes;
-    /* The approximate size of the row that the caller is deleting from TABLE_REVISIONS. */
+    /* Before a caller deletes a row from TABLE_REVISIONS, it sets this to the row's approximate
+     * size, for the estimate of the pages that the flush will rewrite. */
     size_t swept_bytes;
 };
 

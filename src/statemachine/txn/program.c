@@ -164,10 +164,10 @@ static enum err run_next(struct statemachine *sm, struct program_run *run,
     bool is_program = command->type == COMMAND_PROGRAM;
     const struct kv_op *op = is_program ? &command->ops[run->next] : &lease_keys;
     const struct step step = { sm, run, command, op, &run->outcome.results[run->next], work };
-    if (run->has_run_guards &&
-        /* The first pass has already evaluated the guards, and has marked the operations that they
-         * skip with the result type KV_SKIP.  Neither kind needs to run now. */
-        is_branch(step.result->type)) {
+    /* The first pass has already evaluated the guards (the conditions), and has given the
+     * operations that they skip the result type KV_SKIP.  Neither kind needs to run in a later
+     * pass. */
+    if (run->has_run_guards && is_branch(step.result->type)) {
         run->next++;
         return OK;
     }
