@@ -23,6 +23,7 @@
 #include <holdfast/arithmetic.h>
 #include <holdfast/checksum.h>
 #include <holdfast/command.h>
+#include <holdfast/statemachine_auth.h>
 
 #include <malloc.h>
 #include <math.h>
