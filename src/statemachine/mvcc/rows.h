@@ -1,7 +1,8 @@
 /* rows.h - encodes and decodes the rows of the tables that hold the keys and their history.
  *
- * mvcc.h explains the tables, and docs/internals/STORAGE.md has the byte layouts.  The store adds
- * its own checksum to each row.  Every decoder returns false if the bytes are malformed. */
+ * mvcc.h explains the tables, and docs/internals/STORAGE_FORMATS.md has the byte layouts.  The
+ * store adds its own checksum to each row.  Every decoder returns false if the bytes are
+ * malformed. */
 #ifndef STATEMACHINE_MVCC_ROWS_H
 #define STATEMACHINE_MVCC_ROWS_H
 
