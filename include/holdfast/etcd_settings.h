@@ -1,17 +1,23 @@
-/* etcd_settings.h - advice on the settings of etcd's server.  None of them is ever applied. */
+/* etcd_settings.h - helps an operator who starts Holdfast with the settings of an etcd server.
+ *
+ * Holdfast never applies such a setting.  It recognizes the common ones, and says which of its own
+ * options to use instead. */
 #ifndef HOLDFAST_ETCD_SETTINGS_H
 #define HOLDFAST_ETCD_SETTINGS_H
 
 #include <stdbool.h>
 
-/* What to do instead of "cert-file" or "ETCD_CERT_FILE", which may be followed by "=VALUE".  NULL
- * if the setting is unknown. */
+/* Returns advice on what to use instead of an etcd setting, such as "use --tls-cert".  `setting` is
+ * a flag without its dashes ("cert-file") or an environment variable ("ETCD_CERT_FILE"), and may be
+ * followed by "=VALUE".  Returns NULL if the setting is unknown. */
 const char *etcd_settings_advice(const char *setting);
 
-/* Prints a line for each of etcd's flags, if there is one that only etcd has.  False otherwise. */
+/* If the arguments contain a flag that only etcd has, prints advice on each of their etcd flags to
+ * standard error, and returns true.  Otherwise prints nothing, and returns false. */
 bool etcd_settings_explain_flags(int argc, char **argv);
 
-/* Logs a warning for each of etcd's settings in the environment. */
+/* Logs a warning for each environment variable, such as ETCD_NAME, that would configure an etcd
+ * server.  The warning says that Holdfast ignores the variable, and what to use instead. */
 void etcd_settings_warn_of_variables(void);
 
 #endif

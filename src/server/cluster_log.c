@@ -1,5 +1,11 @@
-/* cluster_log.c - logs the state of the cluster: the leader, a lost majority, the progress of a
- * learner.  Also reports to the service manager whether the node can serve.  Only observes. */
+/* cluster_log.c - tells the operator how the cluster is doing.
+ *
+ * A timer polls the node's status five times a second, and logs what has changed: a new leader, a
+ * lost majority, the progress of a learner.  If the node seems stuck, the log line includes a
+ * command that helps.  The timer also reports to systemd whether the node can serve.
+ *
+ * The transport's events pass through this file on their way to the node, so that it sees when a
+ * peer refuses this node.  Nothing here changes what the node does. */
 #include "loop.h"
 #include "process.h"
 #include "supervisor.h"
@@ -22,13 +28,16 @@
 
 enum {
     CHECK_MS = 200,
-    WAITING_FIRST_MS = 1000, /* nothing is logged for elections that are shorter */
+    /* The lack of a leader is logged only after this long, so that ordinary elections cause no
+     * noise. */
+    WAITING_FIRST_MS = 1000,
     WAITING_AGAIN_MS = 10000,
     LEARNER_AGAIN_MS = 2000,
     ADVICE_AGAIN_MS = 60 * 1000,
 };
 
-/* Between loop_stop and transport_free the transport may still deliver, and the node is freed. */
+/* Returns false once loop_stop has been called.  During a shutdown the node is freed before the
+ * transport, which may still deliver events, so each callback checks this first. */
 static bool node_exists(const struct process *process)
 {
     return process->loop.node != NULL;
@@ -57,7 +66,9 @@ static void on_unsent(void *arg, raft_id peer, struct slice frame)
         process->events.on_unsent(process->events.arg, peer, frame);
 }
 
-/* For a node that still waits for its first members, although they have begun without it. */
+/* Handles the refusal `why` from `peer`, if this node still waits for the initial members of a new
+ * cluster.  If the refusal shows that the peer already runs a cluster without this node, logs the
+ * command to join that cluster. */
 static void log_late_start(struct process *process, raft_id peer, const char *why)
 {
     struct node_status status;
@@ -112,7 +123,8 @@ struct network_events cluster_log_events(struct process *process)
                                     .arg = process };
 }
 
-/* False if the leader has not announced its name yet. */
+/* Logs which member leads.  Returns false without logging if the leader's name is not known yet, so
+ * that the caller tries again later. */
 static bool log_leader(const struct process *process, const struct node_status *status)
 {
     struct node_member members[MEMBERS_MAX];
@@ -128,7 +140,9 @@ static bool log_leader(const struct process *process, const struct node_status *
     return false;
 }
 
-/* A live voter answers every election, so it is heard at shorter intervals. */
+/* Returns how long a voter may be silent, or the node without a leader, before we report it.
+ * Without a leader, a live voter sends a message in every election, so three election timeouts are
+ * enough to hear from it. */
 static uint64_t silence_limit_ms(const struct process *process)
 {
     uint64_t elections_ms = 3 * process->options.election.max_ms;
@@ -137,8 +151,11 @@ static uint64_t silence_limit_ms(const struct process *process)
 
 struct voter_count {
     uint32_t voters, seen, needed, witnesses;
-    char first[ADDRESS_MAX + 1]; /* the lowest address seen of a node with data */
-    char silent[600];            /* addresses of the others */
+    /* The lowest raft address among the voters that were heard recently and store data (are no
+     * witness), or "" if there is none. */
+    char first[ADDRESS_MAX + 1];
+    /* The raft addresses of the voters that were not heard recently, separated by commas. */
+    char silent[600];
 };
 
 static void count_voters(const struct process *process, const struct node_status *status,
@@ -163,8 +180,8 @@ static void count_voters(const struct process *process, const struct node_status
     out->needed = status->bootstrapping ? out->voters : out->voters / 2 + 1;
 }
 
-/* Since this process started.  Counted by the node, because a short term can fall between two
- * checks. */
+/* Returns true if this node has known a leader since the process started.  This uses the node's own
+ * counter, because our timer could miss a leader that lasted only briefly. */
 static bool had_leader_before(const struct process *process)
 {
     struct node_stats stats;
@@ -172,8 +189,8 @@ static bool had_leader_before(const struct process *process)
     return stats.leader_changes > 0;
 }
 
-/* Until the first leader this is a normal start, reported as info; afterwards a warning, once per
- * loss. */
+/* Logs why the node has no leader.  Before the first leader, waiting is part of a normal start, and
+ * is logged as info every ten seconds.  The loss of a leader is logged once, as a warning. */
 static void log_waiting(struct process *process, const struct node_status *status, uint64_t now)
 {
     struct voter_count e;
@@ -183,7 +200,8 @@ static void log_waiting(struct process *process, const struct node_status *statu
          now - process->waiting_logged_ms < WAITING_AGAIN_MS))
         return;
     count_voters(process, status, &e);
-    /* Under repair it needs one other member, not a majority. */
+    /* A node that has discarded a damaged state (`stateless`) waits for any one member to copy the
+     * state from, and not for a majority. */
     process->quorum_lost = had_leader && !status->stateless && e.seen < e.needed;
     if (status->stateless && (!had_leader || process->waiting_logged_ms == 0))
         log_warn("waiting for another member to repair the state from",
@@ -202,8 +220,12 @@ static void log_waiting(struct process *process, const struct node_status *statu
     process->waiting_logged_ms = now;
 }
 
-/* Again whenever the command changes.  A peer that refuses this node runs in another cluster, and
- * says so itself. */
+/* If a new cluster cannot start because some initial members are missing, logs how to start it
+ * without them.  The running node with the lowest address is to start alone, and the others are to
+ * join it.  The advice is logged again if a node with a lower address appears.
+ *
+ * There is no advice once a peer has refused this node.  That peer belongs to another cluster, and
+ * its refusal says what to do. */
 static void log_first_start(struct process *process, const struct node_status *status, uint64_t now)
 {
     struct voter_count count;
@@ -211,7 +233,8 @@ static void log_first_start(struct process *process, const struct node_status *s
         process->options.storage != STORAGE_LMDB)
         return;
     count_voters(process, status, &count);
-    /* Never back to a higher address: that node may have been stopped to follow the advice. */
+    /* Never switch the advice to a higher address.  The node with the lower address may be silent
+     * only because the operator has stopped it to follow the advice. */
     if (count.seen == count.needed || count.first[0] == '\0' ||
         (process->advised_first[0] != '\0' && strcmp(count.first, process->advised_first) >= 0))
         return;
@@ -219,7 +242,8 @@ static void log_first_start(struct process *process, const struct node_status *s
     server_advise_on_first_start(process, count.first, status->applied > 0);
 }
 
-/* The cases in which enough voters run, and still elect no leader. */
+/* Logs the two cases in which a witness (a voter without data) prevents the election of a leader,
+ * although enough voters are running. */
 static void log_witness(struct process *process, const struct node_status *status, uint64_t now)
 {
     struct voter_count count;
@@ -273,8 +297,9 @@ static void log_learner(struct process *process, const struct node_status *statu
              status->applied, status->leader_commit);
 }
 
-/* A node that a peer has refused is not just waiting: its flags are wrong, or the cluster has
- * already formed without this data directory. */
+/* Returns true if this node belongs to a new cluster, and only waits for other initial members to
+ * start.  That is not the case once a peer has refused the node: then its flags are wrong, or the
+ * cluster has already formed without it. */
 static bool awaits_first_members(const struct process *process, const struct node_status *status,
                                  uint64_t now)
 {
@@ -286,9 +311,12 @@ static bool awaits_first_members(const struct process *process, const struct nod
     return count.seen < count.needed;
 }
 
-/* A rolling restart goes on to the next member at READY=1, so that report waits until this node can
- * serve, or as a witness can vote.  The first members of a new cluster may be started one after the
- * other, and have nothing to lose, so they do not wait for each other. */
+/* Tells systemd what the node is doing, and whether it is ready.  A rolling restart goes on to the
+ * next member at READY=1, so we send that only when this node can serve clients, or as a witness
+ * can vote.
+ *
+ * A node that waits for the other initial members of a new cluster also counts as ready.  A script
+ * may start those members one after the other, and would otherwise wait forever for the first. */
 static void report_to_systemd(const struct process *process, const struct node_status *status,
                               uint64_t now)
 {

@@ -1,12 +1,13 @@
-/* damage.c - turns damage that a running node meets into damage that a start finds.
+/* damage.c - restarts the process with a full check of its files when it finds them damaged.
  *
- * Any thread may meet it, in the middle of any work, and nothing that was read from the file can be
- * trusted.  So the process does not unwind: it requests a check of its data directory and executes
- * itself again, which to its peers and clients is a crash and a restart.  The check alone decides
- * what follows: a repair (src/node/health/repair.c), an exit, or a normal start.
+ * Any thread may find damage, in the middle of any work, and then nothing that was read from the
+ * file can be trusted.  So the process does not try to unwind.  It leaves a marker in the data
+ * directory that requests a check, and re-executes itself.  To peers and clients that looks like a
+ * crash and a restart.  The check at the new start decides what follows: a repair from another
+ * member (src/node/health/repair.c), an exit, or a normal start.
  *
- * LMDB may also just crash on a damaged page.  That only requests the check, and ends the process
- * as usual: it may be a bug, whose core dump matters. */
+ * A damaged page can also make LMDB crash.  After a crash signal we only leave the marker, and let
+ * the process die as usual.  The cause may be a bug, and then the core dump matters. */
 #include "process.h"
 
 #include <holdfast/blob.h>
@@ -24,17 +25,20 @@
 #include <sys/prctl.h>
 #include <unistd.h>
 
-/* If damage recurs this soon after a restart whose check was clean, exit instead. */
+/* If damage is reported this soon after a restart whose check found nothing, the process exits
+ * instead of restarting again.  That prevents an endless loop of restarts. */
 enum { FALSE_ALARM_MS = 10 * 1000 };
 
 static const char OWN_PROGRAM[] = "/proc/self/exe";
 static const int crash_signals[] = { SIGSEGV, SIGABRT, SIGFPE };
 
-/* For signal handlers and any thread. */
+/* This state is global, because signal handlers and the panic hook need it, on any thread. */
 static struct {
     char path[DATA_PATH_MAX];
     char **argv;
     char *doctor_command;
+    /* From this time on, damage restarts the process.  Before it, damage ends the process.
+     * UINT64_MAX forbids restarts. */
     _Atomic uint64_t restart_from_ms;
     struct sigaction before[NSIG];
 } watch;
@@ -44,7 +48,9 @@ static void on_crash(int number, siginfo_t *info, void *context)
     (void)context;
     data_directory_request_check(watch.path);
     sigaction(number, &watch.before[number], NULL);
-    if (info->si_code <= 0) /* sent by a process; a real fault recurs on return */
+    /* Let the previous handler get the signal.  A real fault happens again when we return, but a
+     * signal that a process has sent (si_code <= 0) must be raised again. */
+    if (info->si_code <= 0)
         raise(number);
 }
 
@@ -91,7 +97,9 @@ enum startup_check server_watch_damage(const struct process *process)
     panic_set_hook(on_panic);
     for (size_t i = 0; i < sizeof crash_signals / sizeof crash_signals[0]; i++)
         sigaction(crash_signals[i], &action, &watch.before[crash_signals[i]]);
-    prctl(PR_SET_NAME, program_invocation_short_name); /* after a restart, or in the demo: "exe" */
+    /* A process that was executed through /proc/self/exe, as after a restart, would appear as "exe"
+     * in ps. */
+    prctl(PR_SET_NAME, program_invocation_short_name);
     if (check == CHECK_REQUESTED)
         log_warn("checking the data directory, because this node has met damage or crashed",
                  "path=%s", path);

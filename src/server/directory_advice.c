@@ -1,7 +1,9 @@
-/* directory_advice.c - shell commands for a data directory that its node cannot use, shared by the
- * server, doctor and recover.  The directory may hold the last copy of the data, and only the
- * operator knows whether it does, so no command deletes anything.  A command that moves data fails
- * when it is repeated, because its target exists. */
+/* directory_advice.c - builds the shell commands that the server, `holdfast doctor` and `holdfast
+ * recover` suggest when a node cannot use its data directory.
+ *
+ * The directory may hold the last copy of the data, and only the operator knows whether it does.
+ * So no command deletes anything.  A command that moves data fails if it is pasted twice, because
+ * its target then exists. */
 #include "process.h"
 
 #include <holdfast/blob.h>
@@ -57,7 +59,9 @@ static void retired_path(const char *path, char out[ASIDE_PATH_MAX])
         snprintf(out, ASIDE_PATH_MAX, "%s.%u" RETIRED_SUFFIX, path, n);
 }
 
-/* `choose_target` finds an unused name for the data. */
+/* Returns a shell command that moves the data in `path` to the unused name that `choose_target`
+ * finds.  If the directory itself cannot be renamed, as with a mount point, the command moves its
+ * contents into a new subdirectory. */
 static char *move_command(const char *path,
                           void (*choose_target)(const char *path, char out[ASIDE_PATH_MAX]))
 {
@@ -97,7 +101,8 @@ char *server_retire_command(const char *path)
     return move_command(path, retired_path);
 }
 
-/* The time in the target's name keeps it apart from the directories of earlier moves. */
+/* We cannot look for an unused name on another machine.  So the target's name includes the current
+ * time, which makes a clash with an earlier move unlikely. */
 char *server_remote_aside_command(const char *path)
 {
     char aside[ASIDE_PATH_MAX], *text;
@@ -128,16 +133,20 @@ char *server_tool_command(const char *tool, const char *path)
     return text;
 }
 
-/* ---- the other members */
+/* ---- reading the other members' addresses from a data directory */
 
 struct stored_members {
     struct address_list list;
-    bool is_known;             /* a file's rows were reached */
-    char own[ADDRESS_MAX + 1]; /* from the log */
+    /* True if the files were readable far enough that an empty `list` really means no other
+     * members. */
+    bool is_known;
+    char own[ADDRESS_MAX + 1]; /* This node's own raft address, or "" if the log is unreadable. */
+    /* True once an empty "peer.N" row has been read.  That row ends the log's list of peers. */
     bool peers_ended;
 };
 
-/* The address is the last word.  It ends up in a shell command. */
+/* Adds the address at the end of `line` to the list, unless it is there already.  The address is
+ * validated, because it comes from a file that may be damaged, and ends up in a shell command. */
 static void add_address(struct stored_members *members, struct slice line)
 {
     struct address_list *list = &members->list;
@@ -153,7 +162,9 @@ static void add_address(struct stored_members *members, struct slice line)
     list->n += value_address(text, list->at[list->n], why);
 }
 
-/* The rows of src/node/health/repair.c and src/statemachine/configuration.c. */
+/* Collects addresses from one metadata row.  The log has a row "peer.N" for each other member
+ * (written by src/node/health/repair.c).  The state has a row "configuration" with a line for each
+ * member (src/statemachine/configuration.c). */
 static bool on_row(void *arg, struct slice key, struct slice text)
 {
     struct stored_members *members = arg;
@@ -174,7 +185,10 @@ static bool on_row(void *arg, struct slice key, struct slice text)
     return true;
 }
 
-/* Without the log, the node's own address stays in the list; --join skips it. */
+/* Writes the other members' addresses to `out`.  Reads the log's list, and also the state's list if
+ * the log's is empty or `from_both` is set.  Only the log says which address is this node's own.
+ * If the log is unreadable, that address stays in the result, which is harmless because --join
+ * skips it. */
 static void list_stored(const char *path, bool from_both, char out[PEER_LIST_MAX])
 {
     struct stored_members members = { 0 };

@@ -1,7 +1,8 @@
-/* etcd_settings.c - what the common settings of etcd's server are called here.
+/* etcd_settings.c - maps the common settings of etcd's server to advice on Holdfast's equivalents.
  *
- * Only the names in the table count, because other programs set ETCD_ variables too: Kubernetes
- * gives each pod ETCD_PORT and ETCD_SERVICE_HOST if a service is named etcd. */
+ * We warn only about environment variables that are in the table, and not about every ETCD_
+ * variable, because other programs set such variables too.  For example, Kubernetes gives each pod
+ * ETCD_PORT and ETCD_SERVICE_HOST if a service is named etcd. */
 #include <holdfast/etcd_settings.h>
 
 #include <holdfast/command_line.h>
@@ -13,7 +14,8 @@
 #include <string.h>
 #include <unistd.h>
 
-/* docs/ETCD.md has the same table. */
+/* `names` lists the etcd flags that share this advice, separated by spaces.  Keep this table in
+ * step with its copy in docs/ETCD.md. */
 static const struct {
     const char *names, *advice;
 } settings[] = {
@@ -116,7 +118,8 @@ static const char *advice_for_flag(const char *word)
     return word[0] == '-' ? etcd_settings_advice(word + strspn(word, "-")) : NULL;
 }
 
-/* Abbreviations do not count: --auth-token is not --auth-token-ttl. */
+/* Returns true if `word` is one of Holdfast's own flags, spelled in full.  An abbreviation does not
+ * count, because etcd's --auth-token would pass for an abbreviation of our --auth-token-ttl. */
 static bool is_own_flag(const char *word)
 {
     const char *value;

@@ -1,6 +1,8 @@
-/* listen_check.c - checks the addresses of this node, before the data directory is created: a
- * mistyped address must not be stored in it.  A node that has run before waits for an address or a
- * name that is missing, since at boot these may come late. */
+/* listen_check.c - checks that the node can listen on its addresses.
+ *
+ * The check runs before the data directory is created, so that a mistyped address is never stored
+ * there.  A node that has run before with the same raft address waits for a missing address instead
+ * of failing.  At boot, the network or DNS may come up after the node. */
 #include "process.h"
 #include "supervisor.h"
 
@@ -65,7 +67,7 @@ bool server_await_addresses(const struct process *process)
     return true;
 }
 
-/* Another node is on another machine, according to the flags. */
+/* Returns true if --peers or --join names a node on another machine. */
 static bool has_others_elsewhere(const struct options *options)
 {
     const struct address_list *lists[] = { &options->peers, &options->join };
@@ -76,8 +78,10 @@ static bool has_others_elsewhere(const struct options *options)
     return false;
 }
 
-/* Debian maps a machine's own name to 127.0.1.1 in /etc/hosts.  A listen flag with a loopback
- * address is intended, for a proxy in front of the node. */
+/* Warns if the node listens only on a loopback address, although `users` on other machines are
+ * expected.  That easily happens on Debian, whose /etc/hosts maps the machine's own name to
+ * 127.0.1.1.  There is no warning if a separate listen address was given, because loopback is then
+ * intended, for example behind a proxy. */
 static void warn_of_loopback(const char *users, const char *kind, const char *address,
                              const char *listen)
 {

@@ -1,23 +1,27 @@
 /* loop.c - runs the node on a libevent loop.
  *
- * An iteration of the loop is: wait, then serve what became active, the highest priority first.
- * Peer sockets, the stores' eventfd and the timers have priority 0, client sockets 1, so that a
- * burst of clients cannot hold up heartbeats: after CLIENTS_WITHIN_MS the rest of them waits for
- * another poll.  A connection to the raft port has priority 0 only once a member has greeted on it;
- * until then it is served after the clients (src/http/stranger_queue.h).
+ * In one iteration, libevent polls the sockets, and then runs the events that are ready, the most
+ * urgent priority first.  Peer sockets, the storage threads' eventfd and the timers have priority
+ * 0, and client sockets have priority 1.  After CLIENTS_WITHIN_MS of work for clients, libevent
+ * polls again.  So a burst of clients cannot hold up heartbeats.  A connection to the raft port
+ * gets priority 0 only once a member has identified itself on it (src/http/stranger_queue.h).
  *
- * The node's input of one iteration is handled together at its end, by node_run: this is what
- * gathers many writes into one entry batch and many reads into one round.  The end of an iteration
- * is an event of the clients' priority: activated by the first handler that calls wake, it is
- * queued after all client sockets that this iteration found ready, and what becomes ready later is
- * found only by the next iteration's poll; so it runs after them, and it does run: the queue in
- * front of it is finite.
+ * The node handles all input of one iteration together, in node_run at the iteration's end.  That
+ * gathers many writes into one batch of log entries, and lets many reads share one round of
+ * heartbeats.  For example:
  *
- * Priority 0 could hold it up: as long as every poll finds a peer socket ready, libevent never
- * comes to priority 1.  Therefore a wake also arms the priority-0 timer for a millisecond ahead;
- * peers can delay the end of an iteration by no more than that.  Nor can they hold up clients for
- * long: a peer sends only what flow control allows until it is answered, and the answers leave in
- * node_run. */
+ *     client A sends a PUT     the node queues it and calls `wake`, which activates `iteration_end`
+ *     client B sends a PUT     the node queues it
+ *     `iteration_end` runs     node_run proposes both writes together
+ *
+ * `iteration_end` has the clients' priority, so libevent queues it behind the client sockets that
+ * the last poll found ready.  Sockets that become ready later are queued behind it, so clients
+ * cannot delay it forever.
+ *
+ * Peers could delay it, because libevent never gets to priority 1 while every poll finds a peer
+ * socket ready.  Therefore `wake` also arms a priority-0 timer that calls node_run after a
+ * millisecond.  Peers cannot starve the clients for long either: flow control limits what a peer
+ * sends until it gets an answer, and the answers are sent only in node_run. */
 #include "loop.h"
 
 #include <holdfast/clock.h>
@@ -32,7 +36,9 @@
 
 enum {
     ITERATION_END_WITHIN_MS = 1,
-    CLIENTS_WITHIN_MS = 10, /* time spent on clients before timers and peers are polled again */
+    /* The longest time spent on clients before the timers and the peers' sockets are polled
+     * again. */
+    CLIENTS_WITHIN_MS = 10,
 };
 
 void loop_event_add_ms(struct event *event, uint64_t after_ms)
@@ -51,19 +57,21 @@ struct event *loop_event_new(struct loop *loop, int fd, short what, enum loop_pr
     return event;
 }
 
-/* libevent's clock stops while the machine is suspended.  The armed deadline must use the same
- * clock; otherwise, after a resume, a distant timer would seem about to fire. */
+/* Converts a time of the node's clock to libevent's clock.  The node's clock keeps counting while
+ * the machine is suspended, and libevent's does not.  If loop->armed_ms were in the node's time,
+ * then after a resume a timer would seem due although libevent fires it much later. */
 static uint64_t to_libevent_clock(uint64_t ms)
 {
     return (clock_monotonic_us() + 1000 * ms - clock_boot_us() + 500) / 1000;
 }
 
-/* The timer is lazy: when the deadline moves away it stays, fires early, and is rearmed; most
- * deadlines move away long before they come.  But not the one that bounds an iteration: it moves
- * away with each, and would wake the process once more for every request.
+/* Makes sure that the timer fires no later than the node's next deadline.  If the deadline has
+ * moved to a later time, the timer is left alone: it fires early, and is then armed again.  That is
+ * cheaper, because most deadlines are postponed many times before they come.
  *
- * After a wake, even a deadline that has passed waits for the end of the iteration.  Otherwise slow
- * slices of long work would follow each other at priority 0, and no client would be served. */
+ * If the node has called `wake`, the timer is set a millisecond ahead, even if a deadline has
+ * already passed.  The timer has priority over clients.  If it fired at once, the pieces of a long
+ * task would run back to back, and no client would be served between them. */
 static void arm(struct loop *loop)
 {
     uint64_t now = clock_boot_ms();
@@ -84,7 +92,11 @@ static void run(struct loop *loop)
     loop->running = true;
     node_run(loop->node);
     loop->running = false;
-    event_base_update_cache_time(loop->base); /* or a long slice makes the timer fire early */
+    /* libevent schedules timers from a cached time.  After a long node_run that time is old, and
+     * the timer would fire early. */
+    event_base_update_cache_time(loop->base);
+    /* The timer was set to end this iteration, which has now ended.  Make `arm` reschedule it, or
+     * it would wake the process needlessly after every request. */
     if (loop->bounds_iteration)
         loop->armed_ms = UINT64_MAX;
     arm(loop);
@@ -94,7 +106,8 @@ static void on_iteration_end(int fd, short what, void *arg)
 {
     (void)fd, (void)what;
     struct loop *loop = arg;
-    if (loop->node != NULL && loop->woken) /* the timer may have fired first */
+    /* If `woken` is clear, the timer has fired first and has already run the node. */
+    if (loop->node != NULL && loop->woken)
         run(loop);
 }
 
@@ -132,8 +145,10 @@ static void wake(void *arg)
         return;
     loop->woken = true;
     if (loop->node == NULL)
-        return;        /* loop_start will run it */
-    if (loop->running) /* the next slice of long work: poll the sockets before it */
+        return; /* The node is not started yet, and loop_start will run it. */
+    /* A wake from within node_run asks to continue a long task.  Use a timeout of 0, so that
+     * libevent polls the sockets before the task continues. */
+    if (loop->running)
         loop_event_add_ms(loop->iteration_end, 0);
     else
         event_active(loop->iteration_end, EV_TIMEOUT, 0);
@@ -162,7 +177,8 @@ static struct event_base *new_base(void)
 {
     const struct timeval most = { .tv_usec = CLIENTS_WITHIN_MS * 1000 };
     struct event_config *config = event_config_new();
-    /* evhttp switches reading and writing on and off several times for each request. */
+    /* evhttp switches reading and writing on and off several times for each request.  With the
+     * changelist, libevent merges those changes, and saves calls of epoll_ctl. */
     if (config == NULL ||
         event_config_set_flag(config, EVENT_BASE_FLAG_EPOLL_USE_CHANGELIST) != 0 ||
         event_config_set_max_dispatch_interval(config, &most, -1, LOOP_PRIORITY_CLIENTS) != 0)
@@ -174,8 +190,9 @@ static struct event_base *new_base(void)
 
 bool loop_init(struct loop *loop)
 {
-    /* With these set, libevent uses malloc and memset instead of calloc, which in glibc bypasses
-     * the thread's cache of free blocks.  evhttp allocates many such blocks for each request. */
+    /* With custom memory functions, libevent uses malloc and memset instead of calloc.  That is
+     * faster, because glibc's calloc bypasses the thread's cache of free blocks, and evhttp
+     * allocates many zeroed blocks for each request. */
     event_set_mem_functions(malloc, realloc, free);
     memset(loop, 0, sizeof *loop);
     loop->armed_ms = UINT64_MAX;
@@ -197,10 +214,11 @@ void loop_fini(struct loop *loop)
 {
     struct event *events[] = { loop->storage, loop->iteration_end, loop->timer };
     for (size_t i = 0; i < sizeof events / sizeof events[0]; i++)
-        if (events[i] != NULL) /* loop_init may have stopped half-way */
+        if (events[i] != NULL) /* An event is NULL if loop_init has failed half-way. */
             event_free(events[i]);
     if (loop->base != NULL) {
-        /* A freed bufferevent lives on until its deferred callback has released it. */
+        /* libevent releases a freed bufferevent only when its deferred callbacks have run.  Run the
+         * loop once more, or those bufferevents would leak. */
         event_base_loop(loop->base, EVLOOP_ONCE | EVLOOP_NONBLOCK);
         event_base_free(loop->base);
     }
@@ -222,7 +240,7 @@ struct node_host loop_host(struct loop *loop)
 void loop_storage_wake(void *arg)
 {
     struct loop *loop = arg;
-    /* EAGAIN would mean that 2^64 - 2 wake-ups are already pending. */
+    /* EAGAIN means that the eventfd's counter is full, so the loop is going to wake up anyway. */
     if (eventfd_write(loop->storage_fd, 1) != 0 && errno != EAGAIN)
         panic(EXIT_STATUS_IO, "the eventfd of the stores failed: %s", strerror(errno));
 }

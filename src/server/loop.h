@@ -1,5 +1,11 @@
-/* loop.h - joins the node to libevent: its clock, its deadline, the stores' wake-ups and the end
- * of each loop iteration.  Loop thread only, but for loop_storage_wake. */
+/* loop.h - the server's main event loop, which drives the node.
+ *
+ * The node (node.h) has no clock, timer or thread of its own.  This module supplies the clock and
+ * the timer with libevent.  It calls node_run when the node's deadline has come, and at the end of
+ * each loop iteration in which the node got new work.  It calls node_on_storage when a storage
+ * thread has finished a job.
+ *
+ * Call these functions only on the event loop's thread, except for loop_storage_wake. */
 #ifndef SERVER_LOOP_H
 #define SERVER_LOOP_H
 
@@ -8,42 +14,54 @@
 struct event;
 struct event_base;
 
-/* libevent serves the lower number first. */
+/* The priorities of events.  libevent runs the events with the lower number first, so peers come
+ * before clients. */
 enum loop_priority { LOOP_PRIORITY_PEERS, LOOP_PRIORITY_CLIENTS, LOOP_PRIORITIES };
 
 struct loop {
     struct event_base *base;
-    struct node *node;   /* NULL before loop_start and after loop_stop */
-    struct event *timer; /* the node's deadline; also bounds the wait for `iteration_end` */
+    /* The node that this loop drives.  It is NULL before loop_start and after loop_stop. */
+    struct node *node;
+    /* Fires at the node's next deadline.  While `woken` is set, it fires within a millisecond
+     * instead, in case busy peer sockets delay `iteration_end`. */
+    struct event *timer;
+    /* Calls node_run after the sockets that are ready in this loop iteration have been served. */
     struct event *iteration_end;
-    struct event *storage; /* readable: a store has completions */
-    int storage_fd;        /* an eventfd, written by the writer threads */
-    bool running;          /* within node_run */
-    bool woken;            /* the node asked for a run at the end of this loop iteration */
-    uint64_t
-        armed_ms; /* when the timer fires, by clock_monotonic_ms; UINT64_MAX: it is not armed */
-    bool bounds_iteration; /* it is armed for the end of this loop iteration */
+    struct event *storage; /* Fires when `storage_fd` becomes readable. */
+    int storage_fd; /* An eventfd, to which a storage thread writes when it has finished a job. */
+    bool running;   /* True while node_run is executing. */
+    /* True if the node has asked for a call of node_run at the end of this loop iteration. */
+    bool woken;
+    /* When `timer` fires, by clock_monotonic_ms, or UINT64_MAX if it is not armed. */
+    uint64_t armed_ms;
+    /* True if `timer` is armed to end this loop iteration in time, and not for the node's
+     * deadline. */
+    bool bounds_iteration;
 };
 
-/* False with errno set if the operating system refuses. */
+/* Creates the event loop.  Returns false with errno set on failure.  Call loop_fini in either
+ * case. */
 bool loop_init(struct loop *loop);
 void loop_fini(struct loop *loop);
 
-/* The host to hand to node_new; `refused` is the caller's to fill in. */
+/* Returns a host for node_new with the clocks and `wake` filled in, and with `loop` as its `arg`.
+ * The caller adds the other callbacks. */
 struct node_host loop_host(struct loop *loop);
 
-/* A storage_wake_fn; any thread. */
+/* Makes the event loop call node_on_storage soon.  The storage threads call this function, as their
+ * storage_wake_fn, when they have finished a job. */
 void loop_storage_wake(void *loop);
 
-/* From here on the node is driven. */
+/* Runs `node` for the first time.  From then on the loop calls the node whenever it has work. */
 void loop_start(struct loop *loop, struct node *node);
-/* No more calls into the node. */
+/* Stops the loop from calling the node, so that the node can be freed. */
 void loop_stop(struct loop *loop);
 
-/* A new event in this loop, never NULL. */
+/* Creates a libevent event with this priority, but does not add it to the loop yet.  Never returns
+ * NULL.  The caller frees the event with event_free. */
 struct event *loop_event_new(struct loop *loop, int fd, short what, enum loop_priority priority,
                              void (*callback)(int fd, short what, void *arg), void *arg);
-/* Arms a timer event. */
+/* Schedules a timer event to fire once after `after_ms`, in place of any earlier schedule. */
 void loop_event_add_ms(struct event *event, uint64_t after_ms);
 
 #endif

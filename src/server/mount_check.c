@@ -1,5 +1,10 @@
-/* mount_check.c - keeps a node from starting empty below a mount point whose disk comes late. Alone
- * it would serve no data, and a cluster would refuse it for good. */
+/* mount_check.c - checks whether the data directory's disk is mounted, and whether the directory
+ * can be renamed.
+ *
+ * If the disk is mounted late at boot, the node finds no data below the mount point, and would
+ * start empty.  A single node would then serve an empty store, and a member would be refused by its
+ * cluster for good.  So before a node creates a data directory, we look in /etc/fstab for a disk
+ * that belongs there and is not mounted. */
 #include "process.h"
 
 #include <holdfast/values.h>
@@ -14,13 +19,15 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#ifndef STATX_TYPE /* musl before 1.2.5 */
+/* musl before 1.2.5 has no statx function, so we make the system call directly. */
+#ifndef STATX_TYPE
 #include <linux/stat.h>
 #include <sys/syscall.h>
 #define statx(...) syscall(SYS_statx, __VA_ARGS__)
 #endif
 
-/* The real path of the longest part of `path` that exists. */
+/* Stores in `out` the real path of `path`, or of its nearest ancestor that exists.  May modify
+ * `path`.  Returns false if no ancestor can be resolved. */
 static bool resolve_existing(char *path, char out[PATH_MAX])
 {
     while (realpath(path, out) == NULL) {
@@ -37,7 +44,8 @@ static bool is_within(const char *path, const char *folder)
     return strncmp(path, folder, size) == 0 && (path[size] == '/' || path[size] == '\0');
 }
 
-/* Kernels before 5.8 do not say, and get the benefit of the doubt. */
+/* Returns true if the kernel says that nothing is mounted on `folder`.  Kernels before 5.8 cannot
+ * tell, and then we assume that the disk is mounted. */
 static bool is_unmounted(const char *folder)
 {
     struct statx found;

@@ -1,5 +1,9 @@
-/* options.c - loads and validates the server's options.  Precedence, highest first: flags,
- * environment, configuration file, defaults. */
+/* options.c - loads and validates the server's options.
+ *
+ * options_load applies the sources from the weakest to the strongest, so that each overwrites the
+ * one before: the defaults, the configuration file, the environment, the flags.  Each value is
+ * checked when it is read (options_table.c).  check_together then rejects combinations that make no
+ * sense. */
 #include <holdfast/options.h>
 
 #include <holdfast/address.h>
@@ -17,7 +21,8 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
-/* `where` begins the message in `why`. */
+/* Sets the option `name` to the value `text`.  On failure, returns false with a message in `why`.
+ * The message begins with `where`, which names the environment variable or the line of the file. */
 static bool set_option(struct options *out, const char *where, const char *name, const char *text,
                        char *why)
 {
@@ -73,8 +78,9 @@ static bool set_from_environment(struct options *out, char *why)
     return true;
 }
 
-/* ---- merging the sources */
+/* ---- checking and merging the sources */
 
+/* Checks that the options for creating or joining a cluster do not contradict each other. */
 static bool check_bootstrap(const struct options *out, char *why)
 {
     bool discovers = out->discover.kind != DISCOVER_NONE, enters = out->join.n > 0 || discovers;
@@ -145,7 +151,7 @@ static bool check_optional(const struct options *out, char *why)
     return true;
 }
 
-/* Refuses values that the node would otherwise change or ignore without a word. */
+/* Rejects values that the node would otherwise silently change or ignore. */
 static bool check_effect(const struct options *out, char *why)
 {
     if (out->degraded_after_ms > 0 && out->degraded_after_ms < DEGRADED_AFTER_MIN_MS)
@@ -160,8 +166,8 @@ static bool check_effect(const struct options *out, char *why)
     return true;
 }
 
-/* Checks that involve several options.  Removes this node's address from the peers: all nodes can
- * be given the same list. */
+/* Runs the checks that involve several options, and fills in the default listen addresses.  Also
+ * removes this node's own address from --peers, so that all nodes can be given the same list. */
 static bool check_together(struct options *out, char *why)
 {
     if (out->heartbeat_ms * 2 > out->election.min_ms)
@@ -216,7 +222,9 @@ static bool check_together(struct options *out, char *why)
     return true;
 }
 
-/* Only flags and the environment can name the configuration file. */
+/* Finds the path of the configuration file in the flags or in HOLDFAST_CONFIG, and stores it in
+ * out->config.  The flags are parsed from a copy of `argv`, because options_load parses them again
+ * after it has read the file. */
 static enum flags_end find_config(int argc, char **argv, struct options *out, char *why)
 {
     const char *variable = getenv("HOLDFAST_CONFIG");
@@ -230,8 +238,9 @@ static enum flags_end find_config(int argc, char **argv, struct options *out, ch
     return end;
 }
 
-/* Whether the arguments give this flag a value that replaces an earlier one.  An empty value is an
- * explicit request to clear the list, and does not count. */
+/* Returns true if the flag `name` is given twice in a row with a non-empty list, so that the second
+ * list would replace the first.  An empty value in between clears the list on purpose, and is
+ * allowed. */
 static bool is_list_replaced(int argc, char **argv, const char *name)
 {
     bool has_entries = false;
@@ -249,8 +258,9 @@ static bool is_list_replaced(int argc, char **argv, const char *name)
     return false;
 }
 
-/* The last of a repeated flag counts.  For these lists that would silently drop the earlier
- * entries: with `peers`, two of three nodes could agree on a cluster without the third. */
+/* Rejects a repeated flag that takes a list.  Normally the last value of a flag wins, but an
+ * operator who writes --peers=A --peers=B means both.  If A were silently dropped, two of three
+ * nodes could form a cluster without the third. */
 static bool check_repeated_lists(int argc, char **argv, char *why)
 {
     static const char *const lists[] = { "peers",      "join",         "http-listen",
@@ -262,8 +272,9 @@ static bool check_repeated_lists(int argc, char **argv, char *why)
     return true;
 }
 
-/* join overrides the other ways to enter a cluster if they come from a weaker source, so that a new
- * node can use the configuration file of the first ones. */
+/* Clears --peers, --discover and their related options.  The caller does this when --join comes
+ * from a stronger source than they do.  So a new node can use the first members' configuration
+ * file, and only add --join to its flags. */
 static void unset_bootstrap(struct options *out)
 {
     out->peers.n = 0;
@@ -272,8 +283,9 @@ static void unset_bootstrap(struct options *out)
     out->dns_server[0] = '\0';
 }
 
-/* Half of the processors stay free for the node's thread and the writers.  HTTP is at most four
- * fifths of a request's cost, so more than four threads would only wait for the node's. */
+/* Half of the processors stay free for the main thread and the threads that write to disk.  HTTP is
+ * at most four fifths of a request's cost, and the main thread does the rest.  So more than four
+ * HTTP threads would only wait for the main thread. */
 uint64_t options_default_http_threads(uint64_t processors)
 {
     return processors <= 2 ? 0 : MIN(processors / 2, 4);
@@ -310,7 +322,9 @@ enum flags_end options_load(int *argc, char **argv, struct options *out, char *w
         unset_bootstrap(out);
     end = flags_read(options_table, 0, argc, argv, out, why);
     memcpy(out->config, config, sizeof config);
-    if (out->witness) /* it serves only monitoring */
+    /* A witness stores no data and answers only monitoring requests, so it needs no HTTP
+     * threads. */
+    if (out->witness)
         out->http_threads = 0;
     return end != FLAGS_READ || check_together(out, why) ? end : FLAGS_INVALID;
 }
@@ -325,7 +339,8 @@ static bool set_only_log_format(void *arg, const char *where, const char *name, 
     return true;
 }
 
-/* The last value that the arguments give to this flag, or `otherwise`. */
+/* Returns the last value that the arguments give to the flag `name`, or `otherwise` if they give
+ * none. */
 static const char *find_flag_value(int argc, char **argv, const char *name, const char *otherwise)
 {
     for (int i = 1; i < argc; i++) {
@@ -346,7 +361,8 @@ int options_find_log_format(int argc, char **argv)
     const char *given = find_flag_value(argc, argv, "log-format", getenv("HOLDFAST_LOG_FORMAT"));
     char ignored[WHY_MAX];
     struct stat file;
-    /* A pipe can be read only once, and options_load needs it. */
+    /* Read the configuration only if it is a regular file.  A pipe can be read only once, and
+     * options_load still has to read it. */
     if (config != NULL && stat(config, &file) == 0 && S_ISREG(file.st_mode))
         (void)settings_read(config, set_only_log_format, options, ignored);
     if (given != NULL)

@@ -1,4 +1,8 @@
-/* options_table.c - the options of the server: their names, what they take, and their defaults. */
+/* options_table.c - the table of the server's options, with each option's name, help text, parser,
+ * limits and default.
+ *
+ * A row defines the flag, the environment variable and the name in the configuration file.
+ * `holdfast server --help` prints the rows in this order. */
 #include <holdfast/address.h>
 #include <holdfast/command_line.h>
 #include <holdfast/limits.h>
@@ -10,7 +14,7 @@
 #include <arpa/inet.h>
 #include <string.h>
 
-/* ---- values that only the server takes */
+/* ---- parsers for the kinds of values that only the server has; each is a flag_read_fn */
 
 static bool read_name(const struct flag *flag, const char *text, void *at, char *why)
 {
@@ -24,7 +28,8 @@ static bool read_address(const struct flag *flag, const char *text, void *at, ch
     return value_address(text, at, why);
 }
 
-/* An address that others are to use. */
+/* Reads --http-addr or --raft-addr.  Other machines connect to that address, so a wildcard such as
+ * 0.0.0.0 is rejected. */
 static bool read_own_address(const struct flag *flag, const char *text, void *at, char *why)
 {
     const char *address = at;
@@ -109,7 +114,8 @@ static bool read_optional(const struct flag *flag, const char *text, void *at, c
     return true;
 }
 
-/* Also accepts etcd's spelling, TLS1.3, and that of openssl.cnf, TLSv1.3. */
+/* Reads a TLS version such as 1.3.  Also accepts etcd's spelling, TLS1.3, and that of openssl.cnf,
+ * TLSv1.3. */
 static bool read_tls_version(const struct flag *flag, const char *text, void *at, char *why)
 {
     int *out = at;
@@ -147,7 +153,8 @@ static bool read_url(const struct flag *flag, const char *text, void *at, char *
     return read_path(flag, text, at, why);
 }
 
-/* An IPv4 address: a name could not be looked up without the server. */
+/* Reads the address of the DNS server.  It must be an IPv4 address, because a host name could not
+ * be resolved without a DNS server. */
 static bool read_dns_server(const struct flag *flag, const char *text, void *at, char *why)
 {
     char host[256], reason[ADDRESS_WHY_MAX];

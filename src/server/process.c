@@ -1,5 +1,12 @@
-/* process.c - `holdfast server`: opens a node's modules, runs it until a signal, and closes them in
- * reverse order. */
+/* process.c - `holdfast server`: starts a node, runs it until a signal arrives, and shuts it down.
+ *
+ * server_command, at the end of this file, reads the options and works out the node's identity.
+ * open_all then opens the modules from the bottom up: the stores, the peer transport, the node, and
+ * the client API.  `run` enters the event loop, and close_all frees everything afterwards.
+ *
+ * On SIGTERM, a leader first hands its leadership to another member.  The node then refuses new
+ * requests, and a timer ends the event loop once the pending requests have been answered.
+ * docs/internals/PROCESS.md describes these steps. */
 #include "process.h"
 #include "bootstrap/former_data.h"
 #include "bootstrap/survivor_notice.h"
@@ -52,30 +59,42 @@
 #include <unistd.h>
 
 enum {
-    PEER_CONNECT_TIMEOUT_MS = 2000,  /* the kernel repeats a lost SYN after one second */
-    PEER_ANSWER_TIMEOUT_MS = 5000,   /* without any progress */
-    CONNECTIONS_DEFAULT = 64 * 1024, /* with enough memory and descriptors */
+    /* This leaves time for a second SYN, which the kernel sends one second after a lost one. */
+    PEER_CONNECT_TIMEOUT_MS = 2000,
+    /* A connection to a peer is given up after this long without any progress. */
+    PEER_ANSWER_TIMEOUT_MS = 5000,
+    /* The default of --max-connections, unless memory or file descriptors are short. */
+    CONNECTIONS_DEFAULT = 64 * 1024,
     STOP_POLL_MS = 10,
-    IDLE_CHECKS = 3, /* the last responses may still be on their way at the first */
+    /* A shutdown ends once the node was idle at this many checks in a row.  At the first check, the
+     * last responses may still be on their way to the clients. */
+    IDLE_CHECKS = 3,
+    /* The time limit for the shutdown of a node that was removed from its cluster. */
     REMOVED_STOP_MS = 1000,
-    STOP_GRACE_MS = 500, /* beyond the node's own time: to send the last responses */
+    /* A shutdown may take this much longer than --stop-timeout, to send the last responses. */
+    STOP_GRACE_MS = 500,
 };
 
+/* Prints why the node cannot start, and returns the exit status for an error that a retry will not
+ * cure. */
 static int refuse_start(const char *sentence)
 {
-    log_flush(); /* or the reason would precede earlier lines */
+    /* Log lines are written by another thread.  Wait for them, so that the error comes last. */
+    log_flush();
     return usage_error("%s", sentence);
 }
 
-/* The supervisor tries again, and an operator who has mistyped something sees the reason at once.
- */
+/* Prints why the node cannot start now, and returns the exit status that asks the service manager
+ * to try again.  Exiting is better than waiting here, because an operator who has mistyped
+ * something sees the reason at once. */
 static int postpone_start(const char *sentence)
 {
     refuse_start(sentence);
     return EXIT_STATUS_NOT_YET;
 }
 
-/* For an error of the data directory or the stores. */
+/* Reports a failure to open the data directory or the stores.  The returned exit status says
+ * whether the data is damaged, or a retry may succeed, or neither. */
 static int refuse_start_for(enum err err, const char *sentence)
 {
     if (err != ERR_CORRUPT && storage_failure_may_pass())
@@ -84,8 +103,10 @@ static int refuse_start_for(enum err err, const char *sentence)
     return err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : status;
 }
 
-/* ---- signals */
+/* ---- signals and shutdown */
 
+/* Makes the node refuse new requests, and gives it the time that is left to finish the pending
+ * ones. */
 static void stop_serving(struct process *process)
 {
     uint64_t now_ms = clock_monotonic_ms(), until_ms = process->stop_deadline_ms - STOP_GRACE_MS;
@@ -94,6 +115,8 @@ static void stop_serving(struct process *process)
     node_stop(process->node, until_ms > now_ms ? (uint32_t)(until_ms - now_ms) : 0);
 }
 
+/* Called when the leadership transfer has succeeded or failed.  Moves the transfer's deadline to
+ * now, so that the next call of on_stop_timer goes on with the shutdown. */
 static void on_handed_over(struct op *op)
 {
     struct process *process = op->user;
@@ -102,8 +125,10 @@ static void on_handed_over(struct op *op)
         process->handover_deadline_ms = clock_monotonic_ms();
 }
 
-/* A leader keeps serving until it has a successor, so that rejected clients find a new leader.  If
- * the transfer takes longer than an election, it continues during shutdown. */
+/* Starts a leadership transfer, as the first step of a leader's shutdown.  The node keeps serving
+ * meanwhile, so that clients find a new leader when this node begins to reject them.  If the
+ * transfer takes longer than an election timeout, the node stops serving anyway, and the transfer
+ * continues. */
 static void hand_over(struct process *process, uint64_t timeout_ms)
 {
     static const struct member_change to_any = { .type = MEMBER_LEAD };
@@ -163,7 +188,8 @@ static void on_stop_signal(int number, short what, void *arg)
     if (process->stop_deadline_ms != 0) {
         log_warn("stopped at once by a second signal", "");
         log_flush();
-        _exit(EXIT_STATUS_OK); /* what was acknowledged is durable; the rest is as in a crash */
+        /* Exiting now is as safe as a crash: every acknowledged write is already on disk. */
+        _exit(EXIT_STATUS_OK);
     }
     uint64_t timeout_ms = process->options.stop_timeout_ms;
     log_info("stopping", "signal=%s at_most_ms=%" PRIu64, number == SIGINT ? "INT" : "TERM",
@@ -176,7 +202,7 @@ static void on_reload_signal(int number, short what, void *arg)
     struct reloaded reloaded;
     char why[WHY_MAX];
     (void)number, (void)what;
-    (void)server_reload(arg, &reloaded, why); /* which has logged it */
+    (void)server_reload(arg, &reloaded, why); /* server_reload logs any failure itself. */
 }
 
 static void watch_signals(struct process *process)
@@ -194,7 +220,7 @@ static void watch_signals(struct process *process)
         loop_event_new(&process->loop, -1, 0, LOOP_PRIORITY_PEERS, on_stop_timer, process);
 }
 
-/* ---- opening, bottom up */
+/* ---- opening the modules, from the stores up to the client API */
 
 static int open_memory(struct process *process, const struct storage_options *options)
 {
@@ -222,7 +248,9 @@ static int open_lmdb(struct process *process, struct storage_options *options)
     process->check = server_watch_damage(process);
     if (storage_check_maps(options, message) != OK)
         return refuse_start(message);
-    /* After damage the process executes itself again, so its supervisor takes it for running. */
+    /* A full check can take long, and follows when the process has re-executed itself after finding
+     * damage.  systemd has not noticed that restart, and expects the process to stay responsive.
+     * So a stand-in thread feeds the watchdog and answers health probes meanwhile. */
     struct stand_in *stand_in = NULL;
     if (process->check == CHECK_REQUESTED)
         stand_in = stand_in_start(&process->options, process->client_tls,
@@ -254,7 +282,8 @@ static int open_stores(struct process *process)
 static int refuse_move(const struct process *process)
 {
     const struct options *options = &process->options;
-    char others[MEMBERS_MAX * (ADDRESS_MAX + 1)] = ""; /* all, since they may have moved too */
+    /* Suggest all of --peers for --join, because the other members may have moved too. */
+    char others[MEMBERS_MAX * (ADDRESS_MAX + 1)] = "";
     for (uint32_t i = 0; i < options->peers.n; i++)
         text_append(others, sizeof others, ",", options->peers.at[i]);
     return usage_error(
@@ -264,7 +293,9 @@ static int refuse_move(const struct process *process)
         options->peers.n > 0 ? others : options->raft_addr);
 }
 
-/* A removed node does not start.  The node object exists already, and knows the members to join. */
+/* Refuses to start a node that was removed from its cluster.  With --rejoin, arranges that the node
+ * joins again as a new member.  This step comes after open_node, because the advice on how to
+ * rejoin needs the node's list of members. */
 static int check_removed(struct process *process)
 {
     char text[META_TEXT_MAX];
@@ -282,6 +313,8 @@ static int check_removed(struct process *process)
     return EXIT_STATUS_REFUSED;
 }
 
+/* Refuses to serve restored or recovered data without the authentication that its former cluster
+ * required. */
 static int check_protections(struct process *process)
 {
     char why[WHY_MAX];
@@ -291,14 +324,16 @@ static int check_protections(struct process *process)
     return refuse_start(why);
 }
 
-/* Stores a new raft address. */
+/* If --raft-addr differs from the address in the data directory, stores the new address.  Refuses
+ * the change without --join or --discover, because the address may just be mistyped. */
 static int check_address(struct process *process)
 {
     struct log_store *log = process->log;
     struct identity *identity = &process->config.identity;
     if (strcmp(process->stored_raft_addr, process->options.raft_addr) == 0)
         return EXIT_STATUS_OK;
-    bool has_moved = process->stored_raft_addr[0] != '\0'; /* else it was just recovered */
+    /* `holdfast recover` leaves the stored address empty, so that any address may follow. */
+    bool has_moved = process->stored_raft_addr[0] != '\0';
     if (has_moved && !process->may_move)
         return refuse_move(process);
     struct log_job *job = log_job_new(0, 1);
@@ -312,7 +347,9 @@ static int check_address(struct process *process)
     return EXIT_STATUS_OK;
 }
 
-/* Clients get the descriptors that the node and its peers do not need. */
+/* Divides the process's file descriptors between the node's files, its peers and its clients.
+ * Clients get what the others do not need.  Prints an error and returns false if the limit is too
+ * low. */
 static bool budget_descriptors(struct process *process)
 {
     uint64_t limit = descriptors_limit();
@@ -322,11 +359,13 @@ static bool budget_descriptors(struct process *process)
     if (wanted == 0)
         wanted = (uint32_t)MIN(process->memory_bytes / MEMORY_PER_CONNECTION, CONNECTIONS_DEFAULT);
     struct descriptors *share = &process->descriptors;
-    /* Members may be added later: reserve for the maximum, if the limit allows. */
+    /* Members may be added later.  So reserve descriptors for the largest possible cluster, or for
+     * as many peers as the limit allows. */
     uint32_t known = process->config.n_members > 0 ? process->config.n_members - 1 : 0;
     uint32_t others = VOTERS_MAX - 1 > known ? VOTERS_MAX - 1 : known;
     uint32_t threads = (uint32_t)process->options.http_threads;
-    /* Each further address takes a listener in each thread. */
+    /* Each address of --http-listen after the first needs one more listening socket in each HTTP
+     * thread. */
     for (const char *at = process->options.http_listen; (at = strchr(at, ',')) != NULL; at++)
         limit -= MIN(limit, MAX(threads, 1));
     while (others > known && !descriptors_share(limit, others, threads, wanted, share))
@@ -363,9 +402,12 @@ static int open_transport(struct process *process)
     char message[HTTP_MESSAGE_MAX];
     enum err err = transport_new(process->loop.base, &config, identity->raft_addr,
                                  &process->transport, message);
-    return err == OK ? EXIT_STATUS_OK : postpone_start(message); /* the address was checked */
+    /* The address could be bound a moment ago, so a failure is probably temporary. */
+    return err == OK ? EXIT_STATUS_OK : postpone_start(message);
 }
 
+/* Returns the process for the `arg` of a node_host callback.  That argument points to
+ * process->loop. */
 static struct process *process_of(void *arg)
 {
     return (struct process *)(void *)((char *)arg - offsetof(struct process, loop));
@@ -381,7 +423,8 @@ static void fenced(void *arg, const char *raft_addr)
     server_advise_on_fence(process_of(arg), raft_addr);
 }
 
-/* An orderly stop, as after a signal. */
+/* Called when the node learns that it was removed from its cluster.  Begins a graceful shutdown.
+ * With --rejoin, also decides what the process does after the shutdown (rejoin.h). */
 static void removed(void *arg, const char *why)
 {
     struct process *process = process_of(arg);
@@ -391,7 +434,9 @@ static void removed(void *arg, const char *why)
         bool is_new = process->must_join || process->must_discover;
         bool is_starting =
             status.witness ? status.leader_silence_ms == UINT64_MAX : status.catching_up;
-        bool was_down = is_starting && !is_new; /* at the time of its removal */
+        /* An existing member that learns of its removal while it starts was down when it was
+         * removed. */
+        bool was_down = is_starting && !is_new;
         process->after_removal = was_down ? REMOVAL_REJOIN : REMOVAL_WAIT;
         log_warn("this node was removed from the cluster", "why=\"%s\"", why);
         begin_stop(process, REMOVED_STOP_MS);
@@ -447,7 +492,8 @@ static int open_node(struct process *process)
         node_new(&process->config, &host, process->log, process->state, process->snapshots,
                  transport_network(process->transport), &process->node, message);
     char why[WHY_MAX];
-    /* The node crashed after joining, but before storing the members. */
+    /* The stores list no members if the node crashed after it had joined and before it stored them.
+     * Ask the cluster for the members again. */
     if (err == ERR_NOT_FOUND && process->options.join.n > 0) {
         if (!server_join(process, why))
             return refuse_start(why);
@@ -478,7 +524,8 @@ static int open_gate(struct process *process)
     return admission_open(&config, &process->admission, why) ? EXIT_STATUS_OK : refuse_start(why);
 }
 
-/* Any request on the raft port that is not part of a link between members. */
+/* Handles a request on the raft port that is not Raft traffic, such as a new node's request to
+ * join. */
 static void on_raft_port_request(void *arg, struct http_request *request)
 {
     struct process *process = arg;
@@ -540,6 +587,8 @@ static int ask_for_cluster(struct process *process)
     return EXIT_STATUS_OK;
 }
 
+/* If the node has no data directory and needs other nodes to get its identity, blocks until they
+ * have answered.  A stand-in thread answers health probes meanwhile. */
 static int find_cluster(struct process *process)
 {
     if (!process->must_ask_id && !process->must_discover && !process->must_join)
@@ -553,7 +602,8 @@ static int find_cluster(struct process *process)
     return status;
 }
 
-/* A witness has no data that it could have lost. */
+/* Refuses to create a new, empty cluster if the disk has traces of data that this node was probably
+ * meant to use.  A witness skips the check, because it never stores data. */
 static int check_former_data(struct process *process)
 {
     const struct options *options = &process->options;
@@ -563,7 +613,8 @@ static int check_former_data(struct process *process)
     enum err err = former_data_check(options, &process->config, why, &give_up);
     if (err == OK)
         return EXIT_STATUS_OK;
-    /* An operator in a hurry pastes the first command, so giving up the data comes last. */
+    /* An operator in a hurry pastes the first command in the log.  So log the command that fetches
+     * the data from the cluster first, and the command that gives up the data last. */
     int status = err == ERR_LOCKED ? postpone_start(why) : refuse_start(why);
     if (err != ERR_LOCKED)
         server_advise_joining(process);
@@ -603,9 +654,9 @@ static int open_all(struct process *process)
     return status;
 }
 
-/* ---- running and closing, top down; also after a partial start */
+/* ---- running the node, and closing the modules */
 
-/* Warns about settings that are valid but probably unintended. */
+/* Warns about security settings that are valid but probably unintended. */
 static void warn_of_insecure_settings(const struct process *process)
 {
     const struct options *options = &process->options;
@@ -631,7 +682,8 @@ static void warn_of_insecure_settings(const struct process *process)
                  "host=%s certificate=%s", host, options->tls_cert);
 }
 
-/* LMDB never maps less than a file already uses. */
+/* LMDB raises the map size to what a file already uses.  Warns if that has overridden the limit
+ * that the operator set with `option`. */
 static void warn_if_map_is_larger(const char *option, uint64_t asked_bytes, uint64_t map_bytes)
 {
     if (asked_bytes > 0 && map_bytes > asked_bytes)
@@ -676,15 +728,20 @@ static void run(struct process *process)
         panic(EXIT_STATUS_IO, "the event loop failed");
 }
 
+/* Frees the modules.  A start may have failed half-way, so any of them may be missing. */
 static void close_all(struct process *process)
 {
     server_locator_free(process->locator);
     loop_stop(&process->loop);
-    if (process->api != NULL) /* its operations use the node and the stores */
+    /* Detach the API first, because its pending requests use the node and the stores. */
+    if (process->api != NULL)
         api_detach(process->api);
-    if (process->snapshots != NULL) /* before the state that it copies from */
+    /* Close the snapshot store before the state, because its thread reads from the state. */
+    if (process->snapshots != NULL)
         process->snapshots->ops->close(process->snapshots);
-    if (process->log != NULL) /* the stores first: a batch under way points into the node */
+    /* Close the log and the state before freeing the node, because a write in progress points into
+     * the node. */
+    if (process->log != NULL)
         process->log->ops->close(process->log);
     if (process->state != NULL)
         process->state->ops->close(process->state);

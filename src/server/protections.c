@@ -2,8 +2,8 @@
  *
  * --auth and the cluster key are options of a node, not part of the data, so they are easily
  * forgotten when a backup is started on another machine.  Each node therefore records in its state
- * which of them it requires, and the record travels with backups.  The first start after a restore
- * or recovery must have the same protections, or --insecure. */
+ * which of these protections it requires, and backups include that record.  The first start after a
+ * restore or recovery must have the same protections, or --insecure. */
 #include <holdfast/options.h>
 #include <holdfast/server.h>
 #include <holdfast/statemachine.h>
@@ -23,9 +23,12 @@ bool server_check_protections(const struct options *options, const struct statem
     uint64_t recorded = statemachine_protections(sm);
     uint64_t missing = recorded & ~server_protections(options);
     bool had_auth_flag = (recorded & PROTECTED_BY_AUTH) != 0;
-    bool state_requires_auth = statemachine_auth_enabled(sm); /* by etcdctl auth enable */
+    /* `etcdctl auth enable` turns authentication on in the data itself, so it needs no --auth
+     * flag. */
+    bool state_requires_auth = statemachine_auth_enabled(sm);
     bool lacks_auth = (missing & PROTECTED_BY_AUTH) != 0 && !state_requires_auth;
-    /* An open raft port hands out the whole state, so it would undo the authentication. */
+    /* Anyone who can use an unprotected raft port can fetch the whole state.  So data that needs
+     * authentication also needs the peer TLS that its cluster had. */
     bool lacks_peer_tls =
         (had_auth_flag || state_requires_auth) && (missing & PROTECTED_BY_PEER_TLS) != 0;
     if (options->insecure || !(lacks_auth || lacks_peer_tls))

@@ -1,9 +1,12 @@
 /* rejoin.c - what a node with --rejoin does once it is removed from its cluster.
  *
- * Its supervisor restarts it with the same flags and the same volume.  If it was removed while it
- * was down, its start means that it is wanted again: it moves its data directory aside, and begins
- * as a new node.  If it was removed while it ran, an exit would undo the removal in that way, so it
- * waits to be stopped. */
+ * --rejoin is for nodes that are always restarted with the same flags and the same disk, as in a
+ * Kubernetes StatefulSet.  There are two cases:
+ *
+ *   - The node was removed while it was down.  That it was started again means that it is wanted
+ *     again.  So it moves its data directory aside, restarts, and joins as a new member.
+ *   - The node was removed while it ran.  If it exited, it would be restarted and join again, which
+ *     would undo the removal.  So it stays up without serving, until it is stopped. */
 #include "process.h"
 #include "stand_in.h"
 #include "supervisor.h"

@@ -1,5 +1,9 @@
-/* rejoin_advice.c - logs the shell commands that bring this node into a cluster.  They move the old
- * data directory aside and repeat the node's flags, except those for bootstrapping and joining. */
+/* rejoin_advice.c - logs shell commands with which an operator can bring this node into a cluster.
+ *
+ * A typical command moves the old data directory aside, and repeats the node's own flags with new
+ * flags for joining:
+ *
+ *     mv -T data/n3 data/n3.old && holdfast server --id=n3 --join=db1:9001 --replace=n3 */
 #include "process.h"
 
 #include <holdfast/blob.h>
@@ -20,7 +24,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* As server_stored_peers; if none are known, those of the flags. */
+/* Writes the raft addresses of the other members to `out`, separated by commas.  Takes them from
+ * the running node, or else from the data directory.  If neither knows any, uses the addresses in
+ * --peers or --join. */
 static void list_others(const struct process *process, char out[PEER_LIST_MAX])
 {
     struct node_member members[MEMBERS_MAX];
@@ -43,7 +49,11 @@ static void list_others(const struct process *process, char out[PEER_LIST_MAX])
         text_append(out, PEER_LIST_MAX, ",", given->at[i]);
 }
 
-/* Takes `before`, the command that prepares the directory, or NULL.  `entry`: "join" or "peers". */
+/* Returns the shell command "BEFORE && holdfast server FLAGS --ENTRY=ADDRESSES", which the caller
+ * frees.  FLAGS are this node's flags without those for creating or joining a cluster.  `entry` is
+ * "join" or "peers".  `replace`, unless NULL, is the value for --replace.
+ *
+ * `before` is a command that prepares the data directory, or NULL.  This function frees it. */
 static char *start_command(const struct process *process, char *before, const char *entry,
                            const char *addresses, const char *replace)
 {
@@ -58,9 +68,11 @@ static char *start_command(const struct process *process, char *before, const ch
     for (int i = 1; i < process->argc; i++) {
         const char *value;
         const struct flag *flag = flags_find(options_table, 0, process->argv[i], &value);
-        if (flag == NULL) /* -- */
+        /* The flags were valid at the start, so this word is the separator "--". */
+        if (flag == NULL)
             continue;
-        bool apart = flag->argument != NULL && value == NULL; /* the next word is its value */
+        /* The value may be a separate word, as in `--id n1`. */
+        bool apart = flag->argument != NULL && value == NULL;
         if ((flag->groups & OPTION_BOOTSTRAP) == 0) {
             server_print_word(out, process->argv[i]);
             if (apart)
@@ -85,7 +97,7 @@ char *server_rejoin_command(const struct process *process, const char *join, con
     return start_command(process, server_aside_command(process->path), "join", join, replace);
 }
 
-/* Takes the command. */
+/* Logs `sentence` as an error together with `command`, and frees `command`. */
 static void log_command(const char *sentence, char *command)
 {
     log_error(sentence, "command=\"%s\"", command);
@@ -114,7 +126,9 @@ void server_advise_joining(const struct process *process)
 {
     char others[PEER_LIST_MAX];
     if (process->options.peers.n == 0 || process->must_discover)
-        return; /* no other node is known, or those that were discovered are empty too */
+        /* There is no cluster to fetch data from: the node has no peers, or the peers that it
+         * discovered are empty too. */
+        return;
     list_others(process, others);
     log_command("if this node was a member, and the others have a leader, run this to fetch the "
                 "data from them",
@@ -127,7 +141,9 @@ void server_advise_on_first_start(const struct process *process, const char *fir
     bool is_first = strcmp(first, process->options.raft_addr) == 0;
     snprintf(recover, sizeof recover, "recover --yes --from-cluster=%016" PRIx64,
              process->config.identity.cluster);
-    if (restored) /* else the start recreates the directory, as long as it is unused */
+    /* Restored data must first be recovered into a cluster of one, or moved aside.  An empty
+     * directory needs neither, because the next start recreates it. */
+    if (restored)
         before = is_first ? server_tool_command(recover, process->path)
                           : server_aside_command(process->path);
     char *command = start_command(process, before, is_first ? "peers" : "join", first, NULL);
@@ -159,7 +175,8 @@ void server_warn_if_alone(const struct process *process)
     free(command);
 }
 
-/* Even with --rejoin, the node keeps its volume: this may be the only good copy of the data. */
+/* For a node with --rejoin, logs how to give it a new volume in Kubernetes.  The node does not
+ * discard its data by itself here, because that may be the only good copy. */
 static void advise_new_volume(const struct process *process)
 {
     if (process->options.rejoin)
@@ -174,7 +191,8 @@ void server_refused(const struct process *process, const char *why)
 {
     const char *by =
         process->node != NULL ? node_address(process->node, process->refused_by) : NULL;
-    /* --replace would evict the other node. */
+    /* Another process runs on a copy of this data directory.  Do not suggest --replace, which would
+     * remove that working member from the cluster. */
     if (slice_has_prefix(slice_text(why), slice_text(REFUSAL_DUPLICATE)))
         panic(
             EXIT_STATUS_REFUSED,

@@ -1,5 +1,8 @@
-/* reload.c - reads the options of a running node again, from the same flags, environment and file
- * as at its start, with the same precedence.  Those marked OPTION_LIVE take effect immediately. */
+/* reload.c - reloads the options of a running node, on SIGHUP or POST /admin/reload.
+ *
+ * The options are read from the same flags, environment and file as at the start, so only changes
+ * in the file matter.  Options that are marked OPTION_LIVE take effect at once.  Other changed
+ * options are reported as needing a restart. */
 #include "process.h"
 
 #include <holdfast/admission.h>
@@ -55,7 +58,9 @@ static void apply(struct process *process)
     admission_set_limits(process->admission, &admission);
 }
 
-/* Applies the reloadable options and lists their names.  Bootstrap options are ignored. */
+/* Copies each changed OPTION_LIVE option from `fresh` to the process, and lists the names of all
+ * changed options in `out`.  Options for creating or joining a cluster are skipped, because the
+ * start itself may have overwritten them, as --discover does with --join. */
 static void copy_live_options(struct process *process, const struct options *fresh,
                               struct reloaded *out)
 {

@@ -1,4 +1,6 @@
-/* stand_in.c - a thread that answers probes and feeds the watchdog in place of a node. */
+/* stand_in.c - a thread that answers health probes and feeds systemd's watchdog while the process
+ * has no running node.  The thread has its own event loop and HTTP servers, so it keeps answering
+ * while the main thread blocks. */
 #include "stand_in.h"
 
 #include "supervisor.h"
@@ -20,9 +22,9 @@
 
 enum {
     WATCHDOG_CHECK_MS = 200,
-    CONNECTIONS_MAX = 16, /* on each port */
-    /* A real probe arrives in one piece, so other clients cannot occupy the connections for long.
-     */
+    CONNECTIONS_MAX = 16, /* This limit applies to each of the two ports separately. */
+    /* At the connection limit, the server may close connections that have been idle this long.  A
+     * real probe sends its request at once, so idle clients cannot lock probes out. */
     EVICT_AFTER_MS = 100,
     CLIENT_TIMEOUT_MS = 2000,
 };
@@ -30,14 +32,18 @@ enum {
 struct stand_in {
     const char *why;
     struct event_base *base;
-    struct http_server *client_port, *plain_port; /* NULL: not listening */
-    bool has_warned;                              /* that it cannot listen on one of these ports */
+    /* The servers on --http-listen and --http-plain.  Each is NULL if it is not configured or could
+     * not listen. */
+    struct http_server *client_port, *plain_port;
+    bool has_warned; /* True if we have logged that a port could not be opened. */
     struct event *watchdog_timer, *stop_event;
-    int stop_pipe[2]; /* the thread ends when the writing end is closed */
+    /* stand_in_stop closes the writing end of this pipe to make the thread exit. */
+    int stop_pipe[2];
     pthread_t thread;
 };
 
-/* The error says `not_applied`, so clients repeat the request on another node. */
+/* Answers a request with 503.  The error's outcome is "not_applied", so clients know that they can
+ * safely retry on another node. */
 static void refuse(struct http_request *request, const char *why)
 {
     struct json json;
@@ -64,7 +70,8 @@ static void on_request(void *arg, struct http_request *request)
         refuse(request, stand_in->why);
 }
 
-/* A port that is taken is no reason to stop waiting: the node reports it when it needs the port. */
+/* Starts an HTTP server on `address`.  If that fails, logs a warning and returns NULL.  The failure
+ * is not fatal here: the node reports it later, when it needs the port itself. */
 static struct http_server *listen_on(struct stand_in *stand_in, const char *address,
                                      struct tls *tls, size_t body_max)
 {
@@ -75,7 +82,8 @@ static struct http_server *listen_on(struct stand_in *stand_in, const char *addr
         .body_max = body_max,
         .connections_max = CONNECTIONS_MAX,
         .evict_after_ms = EVICT_AFTER_MS,
-        .buffered_max = 2 * body_max, /* one large request that arrives, and one that is answered */
+        /* This is enough for one large request that is arriving and one that is being answered. */
+        .buffered_max = 2 * body_max,
         .headers_timeout_ms = CLIENT_TIMEOUT_MS,
         .body_timeout_ms = CLIENT_TIMEOUT_MS,
         .idle_timeout_ms = CLIENT_TIMEOUT_MS,
@@ -118,7 +126,8 @@ struct stand_in *stand_in_start(const struct options *options, struct tls *clien
     if (base == NULL || pipe2(stand_in->stop_pipe, O_CLOEXEC) != 0)
         panic(EXIT_STATUS_IO, "cannot create the event loop that answers probes");
     stand_in->why = why;
-    /* With a lower limit than the node's, a valid write would get a final "too large". */
+    /* Accept bodies as large as the node would.  With a lower limit, a valid write would be
+     * rejected as too large, and the client would not retry it on another node. */
     size_t body_max = REQUEST_BODY_MAX(options->request_size_max);
     stand_in->client_port = listen_on(stand_in, options->http_listen, client_tls, body_max);
     if (options->http_plain[0] != '\0')
@@ -146,7 +155,8 @@ void stand_in_stop(struct stand_in *stand_in)
     event_free(stand_in->watchdog_timer);
     event_free(stand_in->stop_event);
     close(stand_in->stop_pipe[0]);
-    event_base_loop(stand_in->base, EVLOOP_NONBLOCK); /* deferred callbacks hold connections */
+    /* Run libevent's deferred callbacks, which still hold references to the closed connections. */
+    event_base_loop(stand_in->base, EVLOOP_NONBLOCK);
     event_base_free(stand_in->base);
     free(stand_in);
 }

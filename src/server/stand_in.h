@@ -1,20 +1,24 @@
-/* stand_in.h - shows that the process is alive while it has no running node: before it has found
- * its cluster, during a check of its files, and after its removal.
+/* stand_in.h - shows that the process is alive while it has no running node.
  *
- * These phases have no time limit, and a restart would not shorten them.  So a thread feeds
- * systemd's watchdog, and answers on the client port: /livez passes, and every other request gets
- * 503 with the reason. */
+ * That is the case before the process has found its cluster, during a check of its files, and after
+ * its removal from the cluster.  These phases have no time limit, and a restart would not shorten
+ * them.  But systemd and Kubernetes restart a process that seems dead.
+ *
+ * So a *stand-in* thread feeds systemd's watchdog, and answers on the client port: /livez passes,
+ * and every other request gets 503 with the reason. */
 #ifndef SERVER_STAND_IN_H
 #define SERVER_STAND_IN_H
 
 #include <holdfast/options.h>
 #include <holdfast/tls.h>
 
-/* `why` is a statement about "this node", and is shown to anyone who can connect.  `client_tls` is
- * NULL for a plain port.  All three must stay valid until stand_in_stop. */
+/* Starts the thread that answers in place of the node.  `why` is the message for clients, such as
+ * "this node has not joined a cluster yet".  Anyone who can connect sees it.  `client_tls` is NULL
+ * if the client port has no TLS.  All three arguments must stay valid until stand_in_stop. */
 struct stand_in *stand_in_start(const struct options *options, struct tls *client_tls,
                                 const char *why);
-/* Frees the ports.  NULL is fine. */
+/* Ends the thread, closes its ports so that the node can listen on them, and frees `stand_in`.
+ * Does nothing if `stand_in` is NULL. */
 void stand_in_stop(struct stand_in *stand_in);
 
 #endif

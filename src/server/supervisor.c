@@ -1,5 +1,8 @@
-/* supervisor.c - the protocol of sd_notify(3): datagrams to the socket in NOTIFY_SOCKET.  The
- * event loop feeds the watchdog itself, so a loop that hangs is restarted. */
+/* supervisor.c - sends the notifications of sd_notify(3), which are datagrams to the socket named
+ * by NOTIFY_SOCKET.
+ *
+ * The main event loop feeds systemd's watchdog itself, so systemd restarts a node whose loop
+ * hangs. */
 #include "supervisor.h"
 
 #include <holdfast/clock.h>
@@ -17,10 +20,12 @@
 
 enum {
     STATUS_BYTES_MAX = 1024,
-    EXIT_MS = 10 * 1000, /* to close the files after the node has stopped */
+    /* The extra time that we ask systemd for, to close the files after the node has stopped. */
+    EXIT_MS = 10 * 1000,
 };
 
-/* False: the report was not delivered, although there is a service manager. */
+/* Sends `state` to systemd without blocking.  Returns false if sending failed and should be
+ * repeated.  Returns true if it was sent, or if the process does not run under systemd. */
 static bool notify(const char *state)
 {
     const char *path = getenv("NOTIFY_SOCKET");
@@ -30,7 +35,8 @@ static bool notify(const char *state)
         return true;
     memcpy(address.sun_path, path, size);
     if (path[0] == '@')
-        address.sun_path[0] = '\0'; /* an abstract address */
+        /* A leading "@" stands for a socket in Linux's abstract namespace. */
+        address.sun_path[0] = '\0';
     int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (fd < 0)
         return false;
@@ -71,11 +77,13 @@ void systemd_watchdog(uint64_t now_ms)
     if (interval == NULL || now_ms < due_ms)
         return;
     due_ms = now_ms + strtoull(interval, NULL, 10) / 1000 / 3;
-    notify("WATCHDOG=1"); /* if it is lost, two more are due before the watchdog expires */
+    /* A lost notification needs no retry, because the next ones are due before the watchdog
+     * expires. */
+    notify("WATCHDOG=1");
 }
 
-/* ---- waiting, with sigtimedwait: as process 1 of a container, the server would not get the
- * signals for which it has no handler */
+/* The waiting_* functions block SIGTERM and SIGINT, and fetch them with sigtimedwait.  We cannot
+ * rely on their default action: the kernel does not apply it to process 1 of a container. */
 
 static sigset_t stop_signals(void)
 {

@@ -1,31 +1,38 @@
-/* supervisor.h - reports to the service manager, and waits for its signals. */
+/* supervisor.h - talks to the service manager (systemd), and handles SIGTERM and SIGINT during the
+ * phases in which the main event loop does not run. */
 #ifndef SERVER_SUPERVISOR_H
 #define SERVER_SUPERVISOR_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Reports as sd_notify(3) describes them.  Without NOTIFY_SOCKET in the environment they do
- * nothing. The first two send only what the manager does not have yet, so call them again whenever
- * they apply: a full socket loses a report. */
+/* The systemd_* functions send the notifications of sd_notify(3), and do nothing if NOTIFY_SOCKET
+ * is not set.  A notification is lost if the socket is full.  So call systemd_ready and
+ * systemd_status repeatedly while they apply: they send only what has not been delivered yet. */
 
-/* `systemctl start` returns, and a rolling restart goes on to the next member. */
+/* Reports READY=1.  `systemctl start` then returns, and so a rolling restart goes on to the next
+ * member. */
 void systemd_ready(void);
-/* One line for `systemctl status`. */
+/* Sets the line of text that `systemctl status` shows. */
 void systemd_status(const char *text);
-/* The manager then allows this much time for the stop, even if its own timeout is shorter. */
+/* Reports that the node is stopping, and asks systemd to allow `within_ms` for that, even if the
+ * unit's own timeout is shorter. */
 void systemd_stopping(uint64_t within_ms);
-/* Feeds the watchdog if that is due; to be called from any event loop, several times a second. */
+/* Feeds systemd's watchdog if a third of its interval has passed since the last time.  Call this
+ * several times a second, from any thread. */
 void systemd_watchdog(uint64_t now_ms);
 
-/* Waiting without an event loop.  The first holds back SIGTERM and SIGINT, and ignores SIGHUP. */
+/* Prepares a wait in a plain loop that calls waiting_is_stopped.  Blocks SIGTERM and SIGINT until
+ * waiting_end, so that the loop can pick them up, and ignores SIGHUP. */
 void waiting_begin(void);
-/* Sleeps for a second, and feeds the watchdog.  True: SIGTERM or SIGINT has come. */
+/* Feeds systemd's watchdog, and sleeps for up to a second.  Returns true if SIGTERM or SIGINT has
+ * arrived. */
 bool waiting_is_stopped(void);
 void waiting_end(void);
 
-/* For a wait that blocks in other modules, while the node has nothing to close.  Between these
- * calls SIGTERM and SIGINT end the process at once with status 0.  SIGHUP stays ignored. */
+/* Between these two calls, SIGTERM and SIGINT end the process at once with status 0.  Use them
+ * around a blocking call, such as joining a cluster, while the process has no files to close yet.
+ * SIGHUP is ignored, and stays ignored afterwards. */
 void exit_on_signal_begin(void);
 void exit_on_signal_end(void);
 

@@ -1,5 +1,8 @@
-/* tls_files.c - the certificates and keys of this node: read at the start, and again when their
- * files change or on SIGHUP. */
+/* tls_files.c - loads the node's certificates and keys, and keeps them up to date.
+ *
+ * At the start, this file also refuses settings that would expose the data or the clients' tokens
+ * to the network.  While the node runs, a timer reloads the files when they change, and warns of
+ * certificates that expire soon.  So certificates can be renewed without a restart. */
 #include "loop.h"
 #include "process.h"
 
@@ -18,9 +21,10 @@
 
 enum { CHECK_MS = 5000, WARN_AGAIN_MS = 24 * 60 * 60 * 1000, DAY_S = 24 * 60 * 60 };
 
-/* ---- the start */
+/* ---- at the start */
 
-/* Without TLS, any host that reaches the raft port can read, change and destroy everything. */
+/* Returns true if other machines can reach the raft port.  Without TLS, any of them could then
+ * read, change and destroy all data. */
 static bool is_exposed(const struct options *options)
 {
     return !address_is_loopback(options->raft_addr, true) ||
@@ -36,7 +40,8 @@ const char *server_host_of(const char *address, char host[256])
     return host;
 }
 
-/* Tokens would cross the network in plain text. */
+/* Rejects --auth if clients would send their tokens over the network without TLS, unless --insecure
+ * allows that. */
 static bool check_tokens(const struct options *options, char *why)
 {
     char host[256];
@@ -57,7 +62,8 @@ static bool check_tokens(const struct options *options, char *why)
                   options->http_addr, options->id, host, options->id, options->id);
 }
 
-/* The other nodes would refuse it. */
+/* Checks that the peer certificate names the host in --raft-addr.  Otherwise the other nodes would
+ * refuse this node's connections. */
 static bool check_own_name(const struct process *process, char *why)
 {
     const struct options *options = &process->options;
@@ -70,6 +76,8 @@ static bool check_own_name(const struct process *process, char *why)
                   options->peer_cert, host, options->id, host);
 }
 
+/* Writes to `why` that the raft port is unprotected, with advice that fits the options.  Always
+ * returns false. */
 static bool refuse_exposed(const struct options *options, char *why)
 {
     char host[256];
@@ -132,7 +140,9 @@ bool server_open_tls(struct process *process, char *why)
 
 /* ---- while the node runs */
 
-/* `option` names the files; `out`: receives the outcome, or NULL. */
+/* Reloads the files of `tls` if they have changed, or in any case if `now` is set.  Returns true if
+ * they were reloaded.  Logs the outcome under the flag name `option`, and also adds it to `out`
+ * unless that is NULL. */
 static bool reload(struct tls *tls, const char *option, bool now, struct reloaded *out)
 {
     char why[WHY_MAX], text[WHY_MAX + 64];
@@ -160,7 +170,8 @@ void server_reload_tls(struct process *process, bool now, struct reloaded *out)
         process->expiry_logged_ms = 0;
 }
 
-/* *is_logged: the last line about this certificate was a warning. */
+/* Logs if the certificate of `tls` has expired or expires soon.  *is_logged remembers such a
+ * warning between calls, so that we can also log when the certificate has been renewed. */
 static void warn_of_expiry(const struct tls *tls, const char *option, const char *path,
                            bool *is_logged)
 {

@@ -1,6 +1,9 @@
-/* discover.c - a node without a data directory finds the others by name.  In each round it resolves
- * the name and sends GET /raft/whois to every address, until discover_rules.c decides to bootstrap
- * or join a cluster.  Meanwhile it serves only that request, and writes nothing. */
+/* discover.c - the network side of --discover, for a node that has no data directory yet.
+ *
+ * In each round the node resolves the DNS name, and sends GET /raft/whois to every address.  It
+ * repeats that until discover_rules.c decides to bootstrap or join a cluster.  Meanwhile it answers
+ * the same request from the other nodes, on an event loop of its own, and writes nothing to
+ * disk. */
 #include "discover.h"
 #include "../loop.h"
 #include "../process.h"
@@ -31,8 +34,10 @@
 #include <sys/param.h>
 
 enum {
-    POLL_MS = 10,       /* polls for the end of a lookup, and for answers */
-    PAUSE_MIN_MS = 250, /* between rounds while something changes */
+    POLL_MS = 10, /* How often we check whether a DNS lookup or the whois requests have finished. */
+    /* The pause between two rounds.  It grows from the minimum to the maximum while nothing
+     * changes. */
+    PAUSE_MIN_MS = 250,
     PAUSE_MAX_MS = 4000,
     REQUEST_TIMEOUT_MS = 2000,
     LOG_AGAIN_MS = 10 * 1000,
@@ -46,12 +51,13 @@ struct whois_request {
 
 struct discoverer {
     const struct options *options;
-    struct tls *tls; /* or NULL */
+    struct tls *tls; /* The TLS settings of the raft port, or NULL if it has no TLS. */
     struct event_base *base;
     struct http_server *server;
     struct event *sigterm, *sigint;
     bool ending;
-    struct lookup *lookup; /* NULL: `query` has the answer */
+    /* The DNS lookup in progress.  It becomes NULL when the result is in `query`. */
+    struct lookup *lookup;
     struct discover_query query;
     struct discovery discovery;
     struct round round;
@@ -68,7 +74,7 @@ static void run_loop_for(struct discoverer *discoverer, uint32_t ms)
     event_base_dispatch(discoverer->base);
 }
 
-/* ---- this node's reply */
+/* ---- answering GET /raft/whois */
 
 static void on_request(void *arg, struct http_request *request)
 {
@@ -90,7 +96,7 @@ static void on_request(void *arg, struct http_request *request)
     question_reply(request, &json);
 }
 
-/* ---- the other nodes' replies */
+/* ---- asking the other nodes */
 
 static bool read_address(const cJSON *item, char out[ADDRESS_MAX + 1])
 {
@@ -158,7 +164,8 @@ static void send_whois(struct discoverer *discoverer, const char *contact)
     struct round *round = &discoverer->round;
     struct http_client_request request =
         question_request(discoverer->tls, 0, contact, slice_text(""));
-    /* DNS gives addresses, certificates have names: the answer says which. */
+    /* We connect to an IP address from DNS, which the node's certificate probably does not name.
+     * So on_reply checks the certificate later, against the raft address in the answer. */
     request.any_host = true;
     request.response_max = WHOIS_MAX;
     request.connect_timeout_ms = request.response_timeout_ms = REQUEST_TIMEOUT_MS;
@@ -175,7 +182,7 @@ static void send_whois(struct discoverer *discoverer, const char *contact)
     http_client_start(discoverer->base, &request, on_reply, whois_request);
 }
 
-/* ---- a lookup, on its own thread so that requests are answered meanwhile */
+/* ---- the DNS lookup, which runs on another thread so that this node keeps answering requests */
 
 static void on_resolved(void *arg, const void *query)
 {
@@ -211,7 +218,8 @@ static void run_round(struct discoverer *discoverer, const struct contacts *seen
         run_loop_for(discoverer, POLL_MS);
 }
 
-/* Logs a new reason immediately, and repeats it every ten seconds.  True: the reason is new. */
+/* Logs why the node is still waiting: at once if the reason is new, and otherwise every ten
+ * seconds.  Returns true if the reason is new. */
 static bool log_reason(struct discoverer *discoverer, const char *why)
 {
     uint64_t now_ms = clock_monotonic_ms();
@@ -225,7 +233,8 @@ static bool log_reason(struct discoverer *discoverer, const char *why)
     return fresh;
 }
 
-/* Without --expect a node can only join.  And if a member has answered, there is a cluster. */
+/* Returns true if this node is waiting for other nodes to create a new cluster with.  That requires
+ * --expect, and that no member of an existing cluster has answered. */
 static bool awaits_first_members(const struct discoverer *discoverer)
 {
     for (uint32_t i = 0; i < discoverer->round.n; i++)
@@ -246,7 +255,9 @@ static enum discovery_verdict run_rounds(struct discoverer *discoverer)
         }
         if (verdict != DISCOVERY_WAIT)
             return verdict;
-        if (awaits_first_members(discoverer)) /* they may be started only after this node */
+        /* Report readiness to systemd now.  A script may start the other nodes only after this one
+         * is ready. */
+        if (awaits_first_members(discoverer))
             systemd_ready();
         pause_ms = log_reason(discoverer, why) ? PAUSE_MIN_MS : MIN(pause_ms * 3 / 2, PAUSE_MAX_MS);
         uint64_t until_ms = clock_monotonic_ms() + pause_ms;
@@ -312,7 +323,8 @@ bool server_discover(struct process *process, char *why)
                        sizeof options->peers.at[0]);
     for (uint32_t i = 0; verdict == DISCOVERY_JOIN && i < discoverer->round.n; i++)
         if (discoverer->round.replies[i].kind == WHOIS_MEMBER && options->join.n < VOTERS_MAX)
-            /* A certificate may not name the address that DNS has given. */
+            /* With TLS, join by the member's raft address, because its certificate may not name the
+             * IP address that DNS returned. */
             memcpy(options->join.at[options->join.n++],
                    discoverer->tls != NULL ? discoverer->round.replies[i].raft_addr
                                            : discoverer->round.replies[i].contact,

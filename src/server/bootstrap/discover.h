@@ -1,15 +1,19 @@
-/* discover.h - finding the other nodes by a name, and agreeing on the set that bootstraps a
- * cluster.
+/* discover.h - with --discover, finds the other nodes by a DNS name, and agrees with them on which
+ * nodes bootstrap a new cluster.
  *
- * What a node does is decided by one function without I/O, discovery_decide, once a round.  In a
- * round the name is looked up, and every address found is sent GET /raft/whois on the raft port.
- * discover_rules.c has the rules, and the proof that they cannot lead to two clusters.
+ * Discovery runs in *rounds*.  In each round the node looks up the name, and sends GET /raft/whois
+ * to the raft port of every address found.  discovery_decide, which does no I/O, then chooses
+ * between waiting, bootstrapping and joining.
+ *
+ * Before a node bootstraps, it announces that it is *ready* for a set of nodes, and waits until all
+ * of them announce the same.  discover_rules.c has the rules, and the proof that they cannot lead
+ * to two clusters.
  *
  * Example with --expect=3 and DNS returning A, B and C, as seen by A:
  *
- *   round 1  B and C are waiting             wait: the lookup must be confirmed
- *   round 2  the same addresses              wait: A is now ready for {A, B, C}
- *   round 3  B and C are ready for that set  bootstrap */
+ *     round 1  B and C have no cluster either    wait: the lookup must be confirmed
+ *     round 2  DNS returns the same addresses    wait: A is now ready for {A, B, C}
+ *     round 3  B and C are ready for that set    bootstrap */
 #ifndef SERVER_BOOTSTRAP_DISCOVER_H
 #define SERVER_BOOTSTRAP_DISCOVER_H
 
@@ -20,71 +24,93 @@
 
 enum { CONTACTS_MAX = 32 };
 
-/* Addresses of possible nodes: IP:port, sorted, without duplicates. */
+/* A list of addresses (IP:port) at which nodes may be running, without duplicates.  A DNS lookup
+ * returns them sorted. */
 struct contacts {
     uint32_t n;
-    uint32_t total; /* found; more than n only where that is CONTACTS_MAX */
+    /* How many addresses were found.  This exceeds `n` if they did not all fit into `at`. */
+    uint32_t total;
     char at[CONTACTS_MAX][ADDRESS_MAX + 1];
 };
 
-/* A name that is not there, or not yet, is found at no address. */
+/* One DNS lookup for --discover, with its result.  If the name does not exist, the lookup still
+ * succeeds, and `found` is empty. */
 struct discover_query {
     struct discover_source source;
-    char server[ADDRESS_MAX + 1]; /* IP:port, or "" for those of resolv.conf */
-    bool good;                    /* else DNS could not be asked: see `why` */
+    /* The DNS server as IP:port, or "" to use the servers in resolv.conf. */
+    char server[ADDRESS_MAX + 1];
+    bool good; /* True if DNS has answered.  Otherwise `why` describes the failure. */
     struct contacts found;
     char why[WHY_MAX];
 };
-/* Asks DNS, off the event loop; `done` gets a struct discover_query.  Returns as lookup_start. */
+/* Looks up the name in --discover on a separate thread.  Afterwards the event loop calls `done`
+ * with a struct discover_query.  Returns NULL if the lookup cannot be started. */
 struct lookup *discover_lookup(struct event_base *base, const struct options *options,
                                lookup_done_fn *done, void *arg);
 
+/* What kind of node has answered GET /raft/whois. */
 enum whois_kind {
-    WHOIS_NONE,    /* none, or not that of a Holdfast node */
-    WHOIS_WAITING, /* a node that belongs to no cluster yet; also this node itself */
-    WHOIS_MEMBER,  /* a node with a data directory */
+    WHOIS_NONE, /* No valid answer has come from a Holdfast node. */
+    /* A node that is still looking for a cluster.  That may be the asking node itself. */
+    WHOIS_WAITING,
+    WHOIS_MEMBER, /* A node that belongs to a cluster, and has a data directory. */
 };
 
 struct whois_reply {
     enum whois_kind kind;
-    char contact[ADDRESS_MAX + 1];   /* the address that was asked */
-    char raft_addr[ADDRESS_MAX + 1]; /* its --raft-addr */
-    uint64_t nonce;                  /* of a waiting node: random, per process */
-    uint64_t cluster;                /* a member's */
-    uint32_t expect;                 /* of a waiting node: its --expect, or 0 */
-    struct address_list set; /* the first members: proposed by a waiting node, or recorded by a
-                              * member */
-    bool vacant; /* of a member: this node is one of the first members and has never started */
+    char contact[ADDRESS_MAX + 1];   /* The address to which the request was sent. */
+    char raft_addr[ADDRESS_MAX + 1]; /* The --raft-addr of the node that answered. */
+    /* Only for WHOIS_WAITING: a random number that identifies the answering process.  It lets a
+     * node recognize its own answer. */
+    uint64_t nonce;
+    uint64_t cluster; /* Only for WHOIS_MEMBER: the id of the node's cluster. */
+    uint32_t expect;  /* Only for WHOIS_WAITING: the node's --expect, or 0 if it has none. */
+    /* The raft addresses of a cluster's initial members.  A member reports those with which its
+     * cluster began.  A waiting node reports those with which it is ready to bootstrap, if any. */
+    struct address_list set;
+    /* Only for WHOIS_MEMBER: true if the asking node is one of the cluster's initial members, and
+     * the cluster still waits for its first start. */
+    bool vacant;
 };
 
 enum { REPLIES_MAX = 2 * CONTACTS_MAX };
 
-/* One round.  All its requests were sent after the previous round's decision. */
+/* The results of one round of discovery: the addresses that DNS returned (`seen`), and the `n`
+ * replies to GET /raft/whois.  The rules rely on all of these requests having been sent after the
+ * previous round's decision. */
 struct round {
     struct contacts seen;
     uint32_t n;
     struct whois_reply replies[REPLIES_MAX];
 };
 
-/* The state that a waiting node keeps between rounds. */
+/* What a node that is looking for its cluster remembers from one round of discovery to the next. */
 struct discovery {
     const char *raft_addr;
     uint64_t nonce;
-    uint32_t expect;           /* 0: joins only */
-    struct address_list ready; /* announced to all that ask; n = 0: none */
-    struct address_list left;  /* announced before; others may still rely on it */
-    struct contacts before;    /* of the last round */
+    uint32_t expect; /* The value of --expect.  With 0, the node only joins an existing cluster. */
+    /* The nodes with which this node is ready to bootstrap, or an empty list.  It announces them in
+     * its whois replies. */
+    struct address_list ready;
+    /* A set that this node announced as `ready` earlier, and has withdrawn.  The other nodes of
+     * that set may still act on the old announcement. */
+    struct address_list left;
+    /* The addresses that DNS returned in the previous round, if `has_previous` is set. */
+    struct contacts before;
     bool has_previous;
-    struct contacts known; /* where the nodes of `ready` and `left` were met */
+    /* The addresses at which the nodes in `ready` and `left` were last reached.  They are asked in
+     * each round, even if DNS no longer returns them. */
+    struct contacts known;
 };
 
 enum discovery_verdict {
-    DISCOVERY_WAIT,      /* for what `why` says */
-    DISCOVERY_BOOTSTRAP, /* with discovery->ready as the first members */
-    DISCOVERY_JOIN,      /* the cluster of any node that answered as a member */
+    DISCOVERY_WAIT,      /* Run another round.  `why` says what is missing. */
+    DISCOVERY_BOOTSTRAP, /* Create a cluster with discovery->ready as its initial members. */
+    DISCOVERY_JOIN,      /* Join the cluster of the nodes that answered as members. */
 };
 
-/* `why` has WHY_MAX bytes, and is always set. */
+/* Decides from the results of `round` what this node does next, and updates `discovery`.  If the
+ * verdict is DISCOVERY_WAIT, `why` (WHY_MAX bytes) receives the reason, for the log. */
 enum discovery_verdict discovery_decide(struct discovery *discovery, const struct round *round,
                                         char *why);
 

@@ -1,7 +1,8 @@
-/* discover_dns.c - resolves a name by DNS only; /etc/hosts is ignored.
+/* discover_dns.c - resolves the name in --discover.  Only DNS is asked, and /etc/hosts is ignored.
  *
- * A records take precedence over AAAA records, so a dual-stack node has one address here.  For an
- * SRV target, the first address is used. */
+ * Discovery counts the addresses, so each node must appear only once.  Therefore AAAA records are
+ * used only if the name has no A records, and each target of an SRV record contributes only its
+ * first address. */
 #include "discover.h"
 
 #include <holdfast/address.h>
@@ -41,26 +42,31 @@ static bool resolver_open(struct dns_client *client, const char *server)
     client->resolver.retry = DNS_TRIES;
     if (server[0] == '\0')
         return true;
-    ASSERT(address_parse(server, false, host, &port, why)); /* read_dns_server */
+    /* The address was validated when --dns-server was parsed. */
+    ASSERT(address_parse(server, false, host, &port, why));
     *address = (struct sockaddr_in){ .sin_family = AF_INET, .sin_port = htons(port) };
     ASSERT(inet_pton(AF_INET, host, &address->sin_addr) == 1);
     client->resolver.nscount = 1;
-    /* Without this flag the resolver reads resolv.conf again when the file changes. */
+    /* Without this flag, the resolver would go back to the servers in resolv.conf when that file
+     * changes. */
     client->resolver.options |= RES_NORELOAD;
     return true;
 }
 #else
-/* musl's resolver has no state: it reads resolv.conf for each query, and has no search list. */
+/* musl's resolver has no state that we could configure.  It reads resolv.conf for each query. */
 static bool resolver_open(struct dns_client *client, const char *server)
 {
     (void)client;
-    return server[0] == '\0'; /* read_dns_server */
+    /* A build with musl has already rejected --dns-server when it parsed the options. */
+    return server[0] == '\0';
 }
 #define res_nsearch(resolver, ...) res_search(__VA_ARGS__)
 #define res_nclose(resolver) ((void)(resolver))
 #endif
 
-/* The number of records in the answer; 0 as well if there is no such name; -1: see `why`. */
+/* Sends one DNS query, and stores the answer in client->message.  Returns the number of records in
+ * the answer, which is 0 if the name does not exist.  On failure, returns -1 with a message in
+ * client->why. */
 static int query(struct dns_client *client, const char *name, ns_type type)
 {
     int size =
@@ -94,7 +100,8 @@ static void add(struct contacts *out, int family, const void *ip, uint16_t port)
         memcpy(out->at[out->n++], address, sizeof address);
 }
 
-/* Adds at most `max` addresses of the name; false: see `why`. */
+/* Resolves `name`, and adds at most `max` of its addresses to `out`, each with `port`.  On failure,
+ * returns false with a message in client->why. */
 static bool add_addresses(struct dns_client *client, const char *name, uint16_t port, uint32_t max,
                           struct contacts *out)
 {
@@ -112,7 +119,8 @@ static bool add_addresses(struct dns_client *client, const char *name, uint16_t 
             ns_rr record;
             if (ns_parserr(&client->message, ns_s_an, i, &record) != 0 ||
                 ns_rr_type(record) != kinds[k].type || ns_rr_rdlen(record) != kinds[k].size)
-                continue; /* such as the CNAME on the way */
+                /* Skip other records in the answer, such as a CNAME that leads to the address. */
+                continue;
             add(out, kinds[k].family, ns_rr_rdata(record), port);
             added++;
         }
@@ -133,7 +141,9 @@ static bool add_services(struct dns_client *client, const char *name, struct con
         if (ns_parserr(&client->message, ns_s_an, i, &record) != 0 ||
             ns_rr_type(record) != ns_t_srv || ns_rr_rdlen(record) < 7)
             continue;
-        const unsigned char *data = ns_rr_rdata(record); /* priority, weight, port, target */
+        /* An SRV record holds the priority, the weight and the port, of two bytes each, and then
+         * the target's name. */
+        const unsigned char *data = ns_rr_rdata(record);
         if (dn_expand(ns_msg_base(client->message), ns_msg_end(client->message), data + 6,
                       targets[n_targets].name, sizeof targets[0].name) < 0)
             continue;

@@ -1,29 +1,35 @@
-/* discover_rules.c - decides whether a node without a data directory bootstraps, joins or waits.
+/* discover_rules.c - decides whether a node without a data directory bootstraps a cluster, joins
+ * one, or waits.
  *
- * A node is *waiting*, *ready* for a set of raft addresses, or permanently a member (it then has a
- * data directory).  It reports this state on request.
+ * DNS may give different answers to different nodes, and the answers may change.  The rules below
+ * ensure that no two working clusters are ever formed from overlapping sets of nodes.
  *
- *   1. It becomes ready for a set S of N = --expect nodes, itself included, when two consecutive
- *      lookups return the same N addresses and all of them report that they are waiting.  It also
- *      does, regardless of DNS, when a member reports that its cluster began with S and that this
- *      node never started.
- *   2. It bootstraps with S when it is ready for S and, in a round that began after that, every
- *      other node of S reports being ready for S or a member of a cluster that began with S.
- *   3. To switch to another set or to join, it first stops being ready for S.  It then waits until
- *      enough nodes of S, itself included, report being neither ready for S nor members of it, so
- *      that the rest is not a majority of S.
+ * A node is in one of three states, and reports its state to any node that asks.  It is *waiting*
+ * at first.  It is *ready* for a set of raft addresses once it has offered to bootstrap with
+ * exactly those nodes.  It is a *member*, for good, once it has a data directory.
  *
- * So two clusters with a node in common never both become live.  A cluster's id is the hash of its
- * initial set, nodes of different clusters refuse each other, and each node creates one directory.
- * A set is live only once a majority of it has bootstrapped.  Suppose S and T share node X.  By 2,
- * X was ready for both, say for S first.  By 3, after X stopped, it heard from a set M that
- * intersects every majority of S that they were not ready for S.  For S to become live, a node of M
- * must bootstrap with it later.  That node must become ready again and then ask X (2), which is not
- * ready.  If X returns to S, the same argument applies to T.
+ *   1. A node becomes ready for a set S of N = --expect nodes, itself included, when two lookups in
+ *      a row return the same N addresses, and none of those nodes is a member.  It also becomes
+ *      ready, regardless of DNS, when a member reports that its cluster began with S and that this
+ *      node has never started.
+ *   2. A node bootstraps with S when it is ready for S and, in a round that began after that, every
+ *      other node of S reports being ready for S, or a member of a cluster that began with S.
+ *   3. To switch to another set or to join a cluster, a node first stops being ready for S.  It
+ *      then waits until enough nodes of S, itself included, report being neither ready for S nor
+ *      members of it, so that the remaining nodes are not a majority of S.
  *
- * If a set can no longer be agreed on, because one of its nodes is permanently gone, nodes leave it
- * by 3 when DNS returns the next one.  Limitations: a restarted process forgets what it was ready
- * for, and two DNS names, or two views of one, without a common node form two clusters. */
+ * Why this is safe: a cluster's id is the hash of its initial set, nodes of different clusters
+ * refuse each other, and each node creates only one directory.  So the cluster of a set works only
+ * once a majority of the set has bootstrapped with it.  Suppose that the sets S and T share the
+ * node X, and that both clusters work.  By rule 2, X was ready for both, say for S first.  By rule
+ * 3, after X stopped being ready for S, it heard that a group M of nodes was not ready for S, where
+ * M intersects every majority of S.  So a node of M must have bootstrapped with S later.  By rule
+ * 2, that node had to become ready again and then ask X, but X was no longer ready for S.  If X
+ * returns to S, the same argument applies to T.
+ *
+ * If a node of a set is gone for good, the others give up that set by rule 3 when DNS returns a new
+ * one.  There are two limitations.  A restarted process forgets which set it was ready for.  And
+ * groups of nodes that never see a common node in DNS form separate clusters. */
 #include "discover.h"
 
 #include <holdfast/limits.h>
@@ -71,7 +77,8 @@ static bool is_self(const struct discovery *discovery, const struct whois_reply 
     return reply->kind == WHOIS_WAITING && reply->nonce == discovery->nonce;
 }
 
-/* Ready for this set, or a member of the cluster that began with it. */
+/* Returns true if the node that sent `reply` is ready to bootstrap with `set`, or is a member of
+ * the cluster that began with `set`. */
 static bool is_committed_to(const struct whois_reply *reply, const struct address_list *set)
 {
     raft_id ids[MEMBERS_MAX];
@@ -82,7 +89,8 @@ static bool is_committed_to(const struct whois_reply *reply, const struct addres
     return reply->kind == WHOIS_WAITING || reply->cluster == cluster_id_of(ids, set->n);
 }
 
-/* The answer of the node with this address; NULL: there is none. */
+/* Returns this round's reply from the node whose --raft-addr is `raft_addr`, or NULL if that node
+ * has not answered. */
 static const struct whois_reply *reply_of(const struct round *round, const char *raft_addr)
 {
     for (uint32_t i = 0; i < round->n; i++)
@@ -100,7 +108,7 @@ static const struct whois_reply *reply_at(const struct round *round, const char 
     return NULL;
 }
 
-/* ---- rule 2 */
+/* ---- rule 2: bootstrap only when every node of the set has agreed to it */
 
 static bool all_committed(const struct discovery *discovery, const struct round *round, char *why)
 {
@@ -118,7 +126,7 @@ static bool all_committed(const struct discovery *discovery, const struct round 
     return true;
 }
 
-/* ---- rule 3 */
+/* ---- rule 3: move on from a set only when a majority of it can no longer bootstrap */
 
 static bool may_leave_set(const struct discovery *discovery, const struct round *round, char *why)
 {
@@ -138,9 +146,11 @@ static bool may_leave_set(const struct discovery *discovery, const struct round 
                   left->at[0]);
 }
 
-/* ---- rule 1 */
+/* ---- rule 1: choose the set of nodes to bootstrap with */
 
-/* A member's cluster in which this node is an initial member that never started: *out is set. */
+/* Returns true if an existing cluster counts this node among its initial members, and still waits
+ * for its first start.  `out` then receives those initial members.  Returns false if any member
+ * reports that this node has started before. */
 static bool is_awaited(const struct discovery *discovery, const struct round *round,
                        struct address_list *out)
 {
@@ -165,7 +175,9 @@ static bool any_member(const struct round *round)
     return false;
 }
 
-/* All the addresses that DNS shows answer that they wait, and are N nodes. */
+/* Returns true if every address from DNS belongs to a different node without a cluster, all of them
+ * have our --expect, and this node is one of them.  `out` then receives their sorted raft
+ * addresses.  Otherwise `why` says what is wrong. */
 static bool all_wait(const struct discovery *discovery, const struct round *round,
                      struct address_list *out, char *why)
 {
@@ -195,7 +207,9 @@ static bool all_wait(const struct discovery *discovery, const struct round *roun
     return self;
 }
 
-/* The set to bootstrap with.  If none is complete yet, n is 0 and `why` has a message. */
+/* Stores in `out` the nodes that this round suggests as the initial members.  `twice` says whether
+ * the previous lookup returned the same addresses.  If there is no complete and confirmed set yet,
+ * leaves `out` empty, and writes the reason to `why`. */
 static void wanted_set(const struct discovery *discovery, const struct round *round, bool twice,
                        struct address_list *out, char *why)
 {
@@ -233,7 +247,7 @@ static void remember_contacts(struct discovery *discovery, const struct round *r
     known->n = 0;
     for (uint32_t i = 0; i < round->n && known->n < CONTACTS_MAX; i++) {
         const struct whois_reply *reply = &round->replies[i];
-        /* A node that misses a round is retried at its known address. */
+        /* An address that did not answer may belong to a node of our set, so keep asking it. */
         bool silent = reply->kind == WHOIS_NONE && discovery->ready.n + discovery->left.n > 0;
         if (silent || has(&discovery->ready, reply->raft_addr) ||
             has(&discovery->left, reply->raft_addr))
@@ -256,7 +270,9 @@ static enum discovery_verdict decide(struct discovery *discovery, const struct r
         if (want.n == 0 && ready->n == 0)
             snprintf(why, WHY_MAX, "%s", reason);
         if (want.n == 0)
-            return DISCOVERY_WAIT; /* a promise is never withdrawn */
+            /* If this node is already ready for a set, it stays ready.  It withdraws only in favour
+             * of another complete set, or of an existing cluster. */
+            return DISCOVERY_WAIT;
     }
     if (ready->n > 0 && !joins && same(ready, &want))
         return DISCOVERY_WAIT;

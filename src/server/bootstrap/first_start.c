@@ -1,5 +1,13 @@
-/* first_start.c - the identity of this node.  Every node computes the same first configuration from
- * the raft addresses, without communication. */
+/* first_start.c - works out the node's identity when the process starts: its id, its cluster's id,
+ * and the cluster's initial members.
+ *
+ * There are three cases:
+ *
+ *   - The data directory exists.  The identity is read from there.
+ *   - There is no directory, and the node has --join or --discover.  This file only notes that, and
+ *     the identity comes from the other nodes later (join.c, discover.c).
+ *   - Otherwise the node creates a new cluster with its --peers.  The ids are hashes of the raft
+ *     addresses, so all initial members compute the same configuration without communicating. */
 #include "../process.h"
 
 #include <holdfast/blob.h>
@@ -89,9 +97,10 @@ static void take_settings(struct process *process)
     random_bytes(config->secret, sizeof config->secret);
 }
 
-/* The addresses stored in the directory: the node may have crashed before it stored a
- * configuration.  A node that joined asks them again; for a node that bootstrapped the cluster they
- * are the first members. */
+/* Takes the member addresses that were stored with the node's identity.  They are needed if the
+ * node crashed before it stored a Raft configuration.  For a node that joined, they become the
+ * addresses to ask again.  For a node that bootstrapped the cluster, they are the initial
+ * members. */
 static void use_stored_members(struct process *process)
 {
     struct identity *identity = &process->config.identity;
@@ -110,9 +119,13 @@ static void use_stored_members(struct process *process)
     }
 }
 
-/* Clears a directory whose bootstrap never completed, if this start names other members (the first
- * may have had a mistyped address) or joins instead.  A witness's peers may have been restored
- * since.  *cleared: it was cleared. */
+/* Empties a data directory whose node has never voted or stored an entry, if the flags now ask for
+ * a different cluster.  So an operator can correct a mistyped --peers, or switch to --join.  An
+ * unused directory is also emptied if a witness is involved, because a witness gets its cluster id
+ * from its peers, and they may have been restored from a backup since.
+ *
+ * Sets *cleared if the directory was emptied.  On failure, returns false with a message in
+ * `why`. */
 static bool clear_if_unused(struct process *process, const char *path, bool *cleared, char *why)
 {
     const struct identity *stored = &process->config.identity;
@@ -154,8 +167,10 @@ static bool refuse_other_kind(const struct process *process, const char *path, c
                   was_witness ? "with" : "without");
 }
 
-/* The identity comes from the data directory, regardless of --peers.  A node without one that joins
- * gets it from the cluster.  *known is false if it comes from the first configuration instead. */
+/* Reads the node's identity from its data directory, which takes precedence over --peers.  If there
+ * is no directory, notes whether the node must join or discover a cluster.  Sets *known to false if
+ * neither applies, so that the node has to bootstrap a new cluster.  On failure, returns false with
+ * a message in `why`, and may set *cause. */
 static bool join_identity(struct process *process, bool *known, enum err *cause, char *why)
 {
     const struct options *options = &process->options;

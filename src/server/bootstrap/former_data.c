@@ -1,16 +1,19 @@
-/* former_data.c - searches the surroundings of a missing data directory; see former_data.h.
+/* former_data.c - searches around a missing data directory for data that the node was probably
+ * meant to use.  former_data.h explains why.
  *
  * With --data-dir=DIR --id=NAME, these places are examined:
  *
- *     DIR/NAME                     unfinished work, and data that was set aside in it
+ *     DIR/NAME                     an unfinished restore or join, and data that was set aside in it
  *     DIR/OTHER                    this node under another name, or moved aside
  *     DIR, DIR/../NAME             --data-dir is one level too deep
  *     DIR/OTHER/NAME               --data-dir is one level too high
  *     DIR.SUFFIX/NAME              all of DIR was moved aside, for example to DIR.old
  *
- * Other nodes may share DIR.  They are recognized because they run, or are among the peers.
- * With --storage=memory only DIR/NAME is examined: such a node is meant to start empty, but not in
- * the place of a node that has data. */
+ * Other nodes may share DIR.  Their directories are ignored if those nodes are running, or are
+ * listed in --peers.
+ *
+ * With --storage=memory only DIR/NAME is examined.  Such a node is meant to start empty, but it
+ * should not take the place of a node that has data. */
 #include "former_data.h"
 
 #include "../process.h"
@@ -33,25 +36,33 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Only one trace is reported.  Later values are more certain to concern this node, and win. */
+/* The kinds of evidence for former data.  Only one finding is reported.  A later value in this list
+ * is more likely to concern this node, and so takes precedence. */
 enum trace {
     TRACE_NONE,
-    TRACE_UNKNOWN_NODE, /* a stopped node that is not a peer; this one may have had those flags */
+    /* The directory of a stopped node that is not in --peers.  It may be this node's, from a time
+     * when it had another name and address. */
+    TRACE_UNKNOWN_NODE,
     TRACE_ETCD,
-    TRACE_LEFTOVER,    /* a state or log in the node's own directory, such as state.old */
-    TRACE_FORMER_SELF, /* a stopped node with this node's name or raft address */
+    /* A state or log under another name in the node's own directory, such as state.old. */
+    TRACE_LEFTOVER,
+    TRACE_FORMER_SELF, /* The directory of a stopped node with this node's name or raft address. */
     TRACE_DATA_DIR_IS_NODE,
     TRACE_UNFINISHED_JOIN,
     TRACE_UNFINISHED_RESTORE,
-    TRACE_IGNORED_DIRECTORY, /* the node's own directory has data, but --storage is memory */
+    /* The node's own directory has data, which --storage=memory would ignore. */
+    TRACE_IGNORED_DIRECTORY,
 };
 
-/* What a directory says about the node in it.  Texts are "" if the log does not have them. */
+/* What we could read about the node that owns a directory.  `name` and `raft_addr` are "" if they
+ * could not be read from its log. */
 struct stored_node {
-    bool has_data; /* also if it is damaged, or not completely restored */
+    /* True if there is a log or a state, even a damaged one, or an unfinished restore. */
+    bool has_data;
     bool is_running;
     bool is_witness;
-    bool is_unused; /* it was created empty, and has never seen an election */
+    /* True if the directory was created empty, and its node has never seen an election. */
+    bool is_unused;
     char name[NODE_NAME_MAX + 1], raft_addr[ADDRESS_MAX + 1];
 };
 
@@ -59,12 +70,14 @@ struct search {
     const struct options *options;
     const struct node_config *config;
     char own_path[DATA_PATH_MAX];
-    enum trace trace; /* the most certain one so far; the next two members describe it */
+    /* The strongest evidence of former data so far.  `path` says where it was found, and `node`
+     * describes the node there. */
+    enum trace trace;
     char path[PATH_MAX];
     struct stored_node node;
 };
 
-/* ---- facts */
+/* ---- reading a directory */
 
 static bool join_path(char out[PATH_MAX], const char *folder, const char *name)
 {
@@ -114,7 +127,7 @@ static struct stored_node read_stored_node(const char *path)
     return node;
 }
 
-/* ---- the decision */
+/* ---- judging whether a directory may be this node's former data */
 
 static bool is_first_member(const struct node_config *config, const char *raft_addr)
 {
@@ -131,13 +144,15 @@ static enum trace judge_node(const struct stored_node *node, const struct node_c
     if (strcmp(node->name, config->identity.name) == 0 ||
         strcmp(node->raft_addr, config->identity.raft_addr) == 0)
         return TRACE_FORMER_SELF;
-    /* A peer with data is harmless: it refuses to form a new cluster with this node. */
+    /* The directory of one of our --peers is harmless.  That peer has data, so it will refuse to
+     * form a new, empty cluster with this node. */
     return is_first_member(config, node->raft_addr) ? TRACE_NONE : TRACE_UNKNOWN_NODE;
 }
 
 /* ---- the search */
 
-/* True: this trace is the one to report so far. */
+/* Records evidence of former data at `path`, unless equal or stronger evidence is already recorded.
+ * Returns true if it was recorded. */
 static bool note_trace(struct search *search, enum trace trace, const char *path)
 {
     if (trace <= search->trace)
@@ -176,15 +191,17 @@ static void examine_entries(struct search *search, const char *folder, examine_f
     free(entries);
 }
 
-/* Opening the directory checks `log` and `state`.  Without a marker file, the other two names are
- * from the creation of an empty node or state. */
+/* Returns true for the entries of the node's own directory that this search may skip.  "log" and
+ * "state" are checked when the directory is opened.  "creating" and "state.empty" are left by an
+ * interrupted creation of an empty node or state, unless a marker file shows an unfinished restore
+ * or join. */
 static bool is_handled_by_storage(const char *name)
 {
     return strcmp(name, "log") == 0 || strcmp(name, "state") == 0 ||
            strcmp(name, "creating") == 0 || strcmp(name, "state.empty") == 0;
 }
 
-/* An entry of DIR/NAME. */
+/* Looks for former data in one entry of the node's own data directory. */
 static void examine_own_entry(struct search *search, const char *path, const char *name)
 {
     if (strcmp(name, RESTORING_FILE) == 0)
@@ -195,7 +212,8 @@ static void examine_own_entry(struct search *search, const char *path, const cha
         note_trace(search, TRACE_LEFTOVER, path);
 }
 
-/* An entry of DIR. */
+/* Looks for former data in one entry of --data-dir.  The entry may be this node's directory under
+ * another name, or may contain this node's directory. */
 static void examine_sibling(struct search *search, const char *path, const char *name)
 {
     char deeper[PATH_MAX];
@@ -205,7 +223,8 @@ static void examine_sibling(struct search *search, const char *path, const char 
         examine_node(search, deeper);
 }
 
-/* An entry of the parent of DIR. */
+/* Looks at one entry in the parent of --data-dir.  If it is a renamed copy of --data-dir, such as
+ * data.old, examines this node's directory in it. */
 static void examine_renamed_data_dir(struct search *search, const char *path, const char *name)
 {
     char copy[PATH_MAX], inside[PATH_MAX];
@@ -233,7 +252,9 @@ static void search_all(struct search *search)
     examine_for_etcd(search, search->own_path);
     if (has_log_or_state(data_dir) || has_file(data_dir, RESTORING_FILE))
         note_trace(search, TRACE_DATA_DIR_IS_NODE, data_dir);
-    snprintf(parent, sizeof parent, "%s", data_dir); /* DIR need not exist, so no DIR/.. */
+    /* Find the parent with dirname.  Appending "/.." would fail if --data-dir does not exist
+     * yet. */
+    snprintf(parent, sizeof parent, "%s", data_dir);
     const char *above = dirname(parent);
     if (join_path(higher, above, search->options->id) && strcmp(higher, search->own_path) != 0)
         examine_node(search, higher);
@@ -254,7 +275,8 @@ static char *remove_command(const char *path)
     return command;
 }
 
-/* NULL where only another --data-dir helps. */
+/* Returns the shell command after which the node would create an empty cluster despite the finding.
+ * Returns NULL if the operator has to choose another --data-dir instead. */
 static char *command_to_start_empty(const struct search *search)
 {
     if (search->trace == TRACE_ETCD || search->trace == TRACE_DATA_DIR_IS_NODE)

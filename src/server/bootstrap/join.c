@@ -1,10 +1,14 @@
-/* join.c - joins an existing cluster.  The request goes to the raft port of any member, and the
- * response contains the cluster's id and initial configuration.
+/* join.c - asks an existing cluster to admit this node.
  *
- * The node proposes an id; if a learner was added for its address beforehand, it gets that id.
+ * The node sends its request to the raft port of any member, and retries until it is admitted or
+ * finally refused.  The response contains the cluster's id and initial configuration, with which
+ * the node creates its data directory.
  *
- * The request can be retried.  A node that crashes between the response and its first start joins
- * again from the same raft address with a new id, and replaces the member that never started. */
+ * The node proposes a random id for itself.  If an operator has already added a learner for the
+ * node's address, the node gets that learner's id instead.
+ *
+ * A node may crash after it was admitted and before it created its directory.  It then joins again
+ * from the same raft address with a new id, and replaces the member that never started. */
 #include "../process.h"
 #include "../supervisor.h"
 #include "question.h"
@@ -33,7 +37,9 @@
 
 enum { RETRY_MS = 500, LOG_AGAIN_MS = 10 * 1000, UNKNOWN_MAX = 20 };
 
-static const char JOINED[] = "joined "; /* prefix of the members row of a node that joined */
+/* A node that joined its cluster stores this prefix in identity.members, before the addresses.  A
+ * node that bootstrapped the cluster stores only the addresses. */
+static const char JOINED[] = "joined ";
 
 bool server_has_joined(const struct identity *identity)
 {
@@ -67,7 +73,8 @@ static void write_request(struct json *json, const struct process *process)
 
 /* ---- the response */
 
-/* The cluster's id and lineage. */
+/* Reads the cluster's id from a member's response.  Also reads the lineage, if there is one, which
+ * names the cluster that this one was restored or recovered from. */
 static bool read_cluster(const cJSON *json, struct identity *identity)
 {
     const char *lineage = tree_text(json, "lineage");
@@ -98,7 +105,9 @@ static bool read_response(struct process *process, struct slice text)
     cJSON_ArrayForEach(member, tree_get(json, "first_members")) good =
         good && config->n_members < MEMBERS_MAX &&
         read_member(member, &config->members[config->n_members++]);
-    /* For information only: the members it joined, shortened if necessary. */
+    /* Record the addresses of the current members in the identity, as many as fit.  They are not
+     * the Raft configuration.  The node only logs them, and asks them if it has to repeat the
+     * join. */
     char *out = config->identity.members;
     size_t used = (size_t)snprintf(out, META_TEXT_MAX, "%s", JOINED), first = used;
     struct node_peer peer;
@@ -115,7 +124,8 @@ static bool read_response(struct process *process, struct slice text)
 
 /* ---- retrying until a member accepts or refuses */
 
-/* A member's error response; the fields are "" if it sent none. */
+/* The error in a member's response to the request to join.  `code` and `hint` are "" if the
+ * response had none.  `failure` says why no response arrived, if none did. */
 struct refusal {
     char code[64], message[320], hint[240];
     enum http_client_failure failure;
@@ -142,8 +152,9 @@ static void read_refusal(const struct http_client_response *response, struct ref
     cJSON_Delete(json);
 }
 
-/* Errors that do not go away.  A node that lags behind may not know the member that is to be
- * replaced yet, so that error is final only after several tries. */
+/* Returns true if retrying the request to join is pointless.  "no_such_member" means that the
+ * member in --replace is unknown.  The answering node may just lag behind, so that error is counted
+ * in *unknown, and is final only after several tries. */
 static bool is_final(const struct refusal *refusal, unsigned *unknown)
 {
     static const char *const codes[] = { "bad_request", "member_exists", "too_large",
@@ -265,8 +276,10 @@ bool server_join(struct process *process, char *why)
     return good;
 }
 
-/* ---- a witness among the first members */
+/* ---- a witness (a voter without data) that is an initial member asks for its cluster's id */
 
+/* Returns true if the node that sent `whois` is still bootstrapping, with the same initial members
+ * as this node. */
 static bool awaits_same_members(const cJSON *whois, const struct identity *identity)
 {
     char members[META_TEXT_MAX] = "";
@@ -279,7 +292,9 @@ static bool awaits_same_members(const cJSON *whois, const struct identity *ident
     return tree_is_true(whois, "bootstrapping") && strcmp(members, identity->members) == 0;
 }
 
-/* After any other answer it keeps the id of its flags, and is refused like any node. */
+/* The witness adopts a peer's cluster id only if that peer is bootstrapping with the same members.
+ * Otherwise the witness keeps the id that it computed from its own flags.  If that id is wrong, its
+ * peers refuse it later, as they would any other node. */
 void server_ask_cluster_id(struct process *process)
 {
     const struct address_list *peers = &process->options.peers;
@@ -306,7 +321,9 @@ void server_ask_cluster_id(struct process *process)
         }
         if (cluster != 0)
             break;
-        if (tries + 1 >= peers->n) /* the other first members may be started only after this one */
+        /* No peer has answered.  Report readiness to systemd, because a script may start the peers
+         * only after this node is ready. */
+        if (tries + 1 >= peers->n)
             systemd_ready();
         question_pause(&question, RETRY_MS / peers->n);
     }

@@ -1,18 +1,21 @@
 /* locate_members.c - finds members that have moved to other addresses.
  *
- * A member that moves tells the others when it connects to them.  If they have moved too, it knows
- * none of their addresses, and the log cannot help without a leader.  So while a member is silent,
- * the addresses from --join, --peers and --discover are asked for GET /raft/whois.
+ * A member that moves tells the others its new address when it connects to them.  But if the others
+ * have moved too, it cannot reach any of them, and without a leader the log cannot spread the new
+ * addresses.  So while a member is silent, this node sends GET /raft/whois once a second to the
+ * members' known addresses, and to those from --join, --peers and --discover.
  *
- * An answer only changes where this node looks for a member.  Ids, incarnations and the
- * configuration stay, and the peer links check them as always.
+ * An answer only changes the address at which this node looks for a member.  It never changes the
+ * Raft configuration, and the transport still checks the member's identity when it connects.
  *
- * The same request helps where only one side of a pair can dial.  A node without a leader learns of
- * members that were added while it was away, which may be unable to dial it.  And a new node that
- * cannot dial answers with the question that it wants to ask (question.h).
+ * The answers serve three more purposes:
  *
- * An answer may also show that another cluster has formed at a voter's address
- * (survivor_notice.h). */
+ *   - A node without a leader learns of members that were added while it was away.  One of them may
+ *     be the leader, and unable to connect to this node.
+ *   - A new node that cannot connect to any member answers with its request to join, which this
+ *     node then relays (question.h).
+ *   - An answer may show that another cluster has formed at a voter's address (survivor_notice.h).
+ */
 #include "../loop.h"
 #include "../process.h"
 #include "discover.h"
@@ -42,7 +45,9 @@
 enum {
     FIRST_ROUND_MS = 250,
     ROUND_MS = 1000,
-    SILENT_MS = 3000, /* members send each other a report every second */
+    /* A member counts as silent after this long.  A healthy member sends a status report every
+     * second. */
+    SILENT_MS = 3000,
     LOG_AGAIN_ROUNDS = 10,
     REQUESTS_MAX = 3 * MEMBERS_MAX + CONTACTS_MAX,
 };
@@ -50,19 +55,28 @@ enum {
 struct locator {
     struct process *process;
     struct event *timer;
+    /* `round` counts the rounds of whois requests.  The warning about a moved member's certificate
+     * is suppressed until round `log_from_round`. */
     unsigned round, log_from_round;
-    bool bootstrapping, seeks_leader; /* in this round */
-    struct lookup *lookup;            /* for --discover; NULL: none is pending */
+    /* The node's state when the timer last fired: whether it waits for the initial members of a new
+     * cluster, or else lacks a leader. */
+    bool bootstrapping, seeks_leader;
+    struct lookup *lookup; /* The DNS lookup for --discover that is in progress, or NULL. */
     struct locate_request {
         struct locator *locator;
-        struct http_client *client; /* NULL: a free slot */
+        /* The HTTP request in progress, or NULL if this slot is free. */
+        struct http_client *client;
         char contact[ADDRESS_MAX + 1];
+        /* Selects which cluster key to try, if there are several. */
         unsigned key;
-        uint64_t ticket; /* of the contact's question */
+        /* If the node at `contact` has handed us its request to join, this number must accompany
+         * the answer (question.h). */
+        uint64_t ticket;
     } requests[REQUESTS_MAX];
 };
 
-/* Whether a member with this id (0: any) is silent. */
+/* Returns true if the member `id` has been silent for longer than SILENT_MS.  With an `id` of 0,
+ * returns true if any member has. */
 static bool is_silent(const struct node *node, raft_id id)
 {
     struct node_member members[MEMBERS_MAX];
@@ -73,7 +87,7 @@ static bool is_silent(const struct node *node, raft_id id)
     return false;
 }
 
-/* Whether a member that this node hears from has this address. */
+/* Returns true if `contact` is the address of a member that this node has heard from recently. */
 static bool is_accounted_for(const struct node *node, const char *contact)
 {
     struct node_member members[MEMBERS_MAX];
@@ -86,7 +100,9 @@ static bool is_accounted_for(const struct node *node, const char *contact)
     return false;
 }
 
-/* As for a greeting, a certificate must name both hosts, to prevent impersonation. */
+/* Handles an answer in which the member `id` reports `raft_addr` as its address.  If the member is
+ * silent at its old address, switches to the new one.  The answering node's certificate must name
+ * both the old and the new host, or any node could pose as a member that has moved. */
 static void note_address(struct locator *locator, struct bufferevent *connection, raft_id id,
                          const char *raft_addr)
 {
@@ -118,7 +134,7 @@ static void greet_unknown_members(struct node *node, const cJSON *whois)
     }
 }
 
-/* ---- the question of a node that cannot dial */
+/* ---- relaying the request of a new node that cannot connect to any member */
 
 static void on_answer_sent(void *arg, const struct http_client_response *response)
 {
@@ -127,6 +143,8 @@ static void on_answer_sent(void *arg, const struct http_client_response *respons
     request->client = NULL;
 }
 
+/* Called when this node's own raft port has answered the new node's relayed request.  Delivers that
+ * answer to the new node. */
 static void on_answered(void *arg, const struct http_client_response *response)
 {
     struct locate_request *request = arg;
@@ -145,7 +163,9 @@ static void on_answered(void *arg, const struct http_client_response *response)
     request->client = http_client_start(process->loop.base, &answer, on_answer_sent, request);
 }
 
-/* Says who asks.  `done` checks the certificate. */
+/* Sends the request to join in `join` to `address`, or GET /raft/whois if `join` is empty.  A
+ * header names this node's raft address, so that a new node can tell which member is asking.  The
+ * host name in the server's certificate is not checked here, so `done` has to do that. */
 static void send_question(struct locate_request *slot, const char *address, struct slice join,
                           http_client_fn *done)
 {
@@ -160,8 +180,9 @@ static void send_question(struct locate_request *slot, const char *address, stru
     slot->client = http_client_start(process->loop.base, &request, done, slot);
 }
 
-/* This node's own port answers.  It cannot see the new node's certificate, which is checked here.
- */
+/* Forwards the request that a new node has handed us to this node's own raft port.  The handler
+ * there cannot see the new node's certificate.  So check here that the certificate names the raft
+ * address with which the node wants to join. */
 static void relay_question(struct locate_request *request, struct bufferevent *connection,
                            const char *join)
 {
@@ -175,7 +196,9 @@ static void relay_question(struct locate_request *request, struct bufferevent *c
 
 /* ---- another cluster at a voter's address */
 
-/* True: the answer is from a rival cluster, and a notice is on its way there. */
+/* Checks whether the answer `whois` comes from another cluster that has taken over the address of
+ * one of our voters.  If so, tells that cluster that this node still has the earlier data, and
+ * returns true. */
 static bool notify_if_rival(struct locate_request *request, struct bufferevent *connection,
                             const cJSON *whois)
 {
@@ -194,7 +217,7 @@ static bool notify_if_rival(struct locate_request *request, struct bufferevent *
     return is_rival;
 }
 
-/* ---- rounds */
+/* ---- sending GET /raft/whois, and handling the answers */
 
 static void on_reply(void *arg, const struct http_client_response *response)
 {
@@ -210,7 +233,8 @@ static void on_reply(void *arg, const struct http_client_response *response)
     if (join != NULL && answer_id(json, "ticket", &request->ticket)) {
         relay_question(request, response->connection, join);
     } else if (notify_if_rival(request, response->connection, json)) {
-        /* The rival may have this cluster's id, but its addresses and members are its own. */
+        /* Ignore the rest of the answer.  The other cluster may have the same id as ours, but its
+         * members and addresses are not ours. */
     } else if (!locator->bootstrapping && answer_id(json, "cluster_id", &cluster) &&
                answer_id(json, "id", &id) &&
                cluster == node_identity(locator->process->node)->cluster && raft_addr != NULL) {

@@ -1,5 +1,8 @@
-/* question.c - asks a member before there is a node.  Nothing else runs yet, so it has its own
- * event loop, and blocks. */
+/* question.c - sends a new node's request to a member of the cluster, or lets a member fetch that
+ * request.  question.h describes the exchange.
+ *
+ * This happens before the node and the main event loop run.  So the functions here block, and run a
+ * private event loop meanwhile. */
 #include "question.h"
 
 #include "../loop.h"
@@ -92,9 +95,11 @@ bool certificate_names(struct bufferevent *connection, const char *address)
     return address_parse(address, false, host, &port, why) && tls_matches_host(connection, host);
 }
 
-/* ---- a member fetches the question */
+/* ---- serving a member that connects to this node to fetch its request */
 
-/* Another cluster may still list this node's address. */
+/* Returns true if `request` comes from one of the members that this node wants to ask.  An
+ * unrelated cluster may still list this node's address and connect to it, and must not get the
+ * request to join. */
 static bool is_from_member(const struct question *question, struct http_request *request)
 {
     const char *sender = http_request_header(request, RAFT_ADDR_HEADER);
@@ -142,7 +147,7 @@ static void on_request(void *arg, struct http_request *request)
         question_refuse(request);
 }
 
-/* ---- asking */
+/* ---- sending the request to a member */
 
 void question_init(struct question *question, const struct process *process,
                    const struct address_list *members, struct slice join)
@@ -158,7 +163,8 @@ void question_fini(struct question *question)
 {
     blob_unref(question->response.body);
     http_server_free(question->server);
-    event_base_loop(question->base, EVLOOP_NONBLOCK); /* deferred callbacks hold connections */
+    /* Run libevent's deferred callbacks, which still hold references to the closed connections. */
+    event_base_loop(question->base, EVLOOP_NONBLOCK);
     event_base_free(question->base);
 }
 

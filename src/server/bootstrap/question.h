@@ -1,12 +1,14 @@
-/* question.h - a node without a data directory asks a member: to join, or for the cluster's id.
+/* question.h - lets a node that has no data directory yet send one HTTP request, its *question*, to
+ * a member of a cluster.  The question is either a request to join, or GET /raft/whois for the
+ * cluster's id.
  *
- * If the node cannot dial the member, it listens on its raft port, and the member fetches the
- * question (locate_members.c):
+ * Normally the node simply connects to the member.  But a firewall may allow connections only in
+ * the other direction.  So if connecting fails, the node listens on its own raft port, and waits
+ * for a member to fetch the question (locate_members.c):
  *
- *     member -> node     GET /raft/whois      returns a ticket and any request to join
- *     member -> itself   the question
- *     member -> node     POST /raft/answer    the ticket, the status and the body
- */
+ *     member -> node     GET /raft/whois      the node returns its question and a random ticket
+ *     member -> itself   the question         the member's own raft port answers it
+ *     member -> node     POST /raft/answer    the member delivers the answer, with the ticket */
 #ifndef SERVER_BOOTSTRAP_QUESTION_H
 #define SERVER_BOOTSTRAP_QUESTION_H
 
@@ -24,45 +26,66 @@
 
 #define QUESTION_STATUS_HEADER "Holdfast-Status"
 
+/* A request that a new node wants a member to answer, and the state of the attempts to deliver
+ * it. */
 struct question {
     const struct process *process;
-    const struct address_list *members; /* only these may fetch it */
-    struct slice join;                  /* the request to join; empty: GET /raft/whois */
+    /* The raft addresses of the members that may connect to this node and fetch the request. */
+    const struct address_list *members;
+    /* The JSON body of a request to join.  If it is empty, the request is GET /raft/whois
+     * instead. */
+    struct slice join;
     struct event_base *base;
-    struct http_server *server; /* NULL until a dial has failed */
-    struct http_client *client; /* the attempt that is under way */
+    /* Listens on the raft port for members that fetch the request.  It is NULL until an attempt to
+     * connect to a member has failed. */
+    struct http_server *server;
+    struct http_client *client; /* The outgoing request in progress, or NULL. */
+    /* A random number that a member receives with the request, and must send back with the answer.
+     * It keeps others from forging an answer. */
     uint64_t ticket;
-    struct http_client_response response; /* `body` is NULL until one has arrived */
+    /* The member's answer.  Its `body` is NULL until an answer has arrived. */
+    struct http_client_response response;
 };
 
-/* Borrows its arguments. */
+/* Prepares a request to one of `members`.  `join` is the body of a request to join, or empty to ask
+ * for the cluster's id.  All arguments must stay valid until question_fini. */
 void question_init(struct question *question, const struct process *process,
                    const struct address_list *members, struct slice join);
 void question_fini(struct question *question);
-/* Waits for a response, from `address` or from a member that has fetched the question.  The caller
- * releases its body, which is never NULL. */
+/* Sends the request to the member at `address`, and blocks until the attempt has ended.  If a
+ * member has meanwhile fetched and answered the request, returns that answer instead.  `key`
+ * selects which cluster key to try, if there are several.  The caller releases out->body, which is
+ * never NULL. */
 void question_ask(struct question *question, unsigned key, const char *address,
                   struct http_client_response *out);
-/* Waits between two attempts; members can fetch the question meanwhile. */
+/* Waits `ms` between two attempts.  Meanwhile members can fetch the request, and their answer ends
+ * the wait early. */
 void question_pause(struct question *question, uint32_t ms);
 
-/* The request that puts a question to the node at `address`. */
+/* Builds an HTTP request for the raft port at `address`: POST /cluster/members with the body
+ * `join`, or GET /raft/whois if `join` is empty. */
 struct http_client_request question_request(struct tls *tls, unsigned key, const char *address,
                                             struct slice join);
-/* Opens the raft port of a node that has no data directory yet; results as for http_server_new. */
+/* Starts a small HTTP server on the raft port, for a node that has not joined a cluster yet.
+ * Returns the same errors as http_server_new. */
 MUST_CHECK enum err question_listen(struct event_base *base, const struct options *options,
                                     struct tls *tls, http_handler_fn *handler, void *arg,
                                     struct http_server **out, char *message);
-/* The response of such a node to any request that it does not expect. */
+/* Answers `request` with 503, and the message that this node has not joined a cluster yet. */
 void question_refuse(struct http_request *request);
 
-/* Closes the outermost object, and sends it with status 200. */
+/* Closes the outermost object of `json`, sends it as the response with status 200, and frees its
+ * buffer. */
 void question_reply(struct http_request *request, struct json *json);
 
-/* Members of a response.  NULL or false: missing or invalid. */
+/* Returns the field "raft_addr" of a JSON object from another node, or NULL if it is missing or
+ * invalid. */
 const char *answer_raft_addr(const cJSON *object);
+/* Reads the hexadecimal id in the field `name` of a JSON object.  Returns false if it is missing or
+ * invalid. */
 bool answer_id(const cJSON *object, const char *name, uint64_t *out);
-/* Whether the other side's certificate names the host of this address. */
+/* Returns whether the TLS certificate at the other end of `connection` is valid for the host in
+ * `address`.  Returns true if the connection is plain, or uses a cluster key. */
 bool certificate_names(struct bufferevent *connection, const char *address);
 
 #endif

@@ -1,4 +1,6 @@
-/* survivor_notice.c - writes and receives the notice of a survivor of an earlier cluster. */
+/* survivor_notice.c - writes and receives POST /raft/survivor.  With that request, a node that
+ * still has the data of an earlier cluster introduces itself to a new cluster at the same
+ * addresses. */
 #include "survivor_notice.h"
 
 #include "question.h"
@@ -14,7 +16,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { NOTICE_BYTES_MAX = 8 * 1024 }; /* leaves room for the members of a later release */
+/* The limit is generous, so that a later release can add JSON fields to the request. */
+enum { NOTICE_BYTES_MAX = 8 * 1024 };
 
 static bool read_occupant(const cJSON *whois, const char *contact, struct occupant *out)
 {
@@ -26,8 +29,10 @@ static bool read_occupant(const cJSON *whois, const char *contact, struct occupa
            answer_id(whois, "incarnation", &out->incarnation);
 }
 
-/* The path is absolute, because doctor's commands may be pasted in any working directory.  Its last
- * part stays the node's name, even if that is a symbolic link: tools take that part as --id. */
+/* Stores the absolute path of this node's data directory in `survivor`, or "" if there is none or
+ * it is too long.  `holdfast doctor` puts the path into commands, which may be pasted in any
+ * working directory.  Only the parent is resolved, because the tools take the last component as
+ * --id, even if it is a symbolic link. */
 static void find_data_dir(const struct options *options, struct survivor *survivor)
 {
     char *parent = options->storage == STORAGE_LMDB ? realpath(options->data_dir, NULL) : NULL;
@@ -51,7 +56,8 @@ bool survivor_notice_prepare(struct process *process, const char *contact, const
     return true;
 }
 
-/* A web page cannot send this content type to another origin without a preflight request. */
+/* Parses and validates the request.  Requiring the JSON content type keeps web pages from forging
+ * it, because a browser sends that type to another origin only after a CORS preflight. */
 static bool read_notice(struct http_request *request, struct survivor *out)
 {
     const char *type = http_request_header(request, "Content-Type");

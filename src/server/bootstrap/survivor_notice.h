@@ -1,5 +1,9 @@
-/* survivor_notice.h - POST /raft/survivor: a member that finds another cluster at a voter's address
- * describes itself to the node there.  src/node/membership/survivors.h explains why. */
+/* survivor_notice.h - warns a new cluster that a node with older data still exists.
+ *
+ * If the initial members of a cluster all lose their disks, they may bootstrap again, empty.  A
+ * member that joined later still has the data, and is called a *survivor*.  When it finds the new
+ * cluster at the address of one of its voters, it describes itself to the node there with POST
+ * /raft/survivor.  Both clusters can then alert the operator (src/node/membership/survivors.h). */
 #ifndef SERVER_BOOTSTRAP_SURVIVOR_NOTICE_H
 #define SERVER_BOOTSTRAP_SURVIVOR_NOTICE_H
 
@@ -13,11 +17,14 @@
 
 #define SURVIVOR_NOTICE_PATH "/raft/survivor"
 
-/* `whois` is the answer of the node at `contact`.  If that node belongs to a rival cluster, this
- * node records itself as a survivor, writes the notice for that node, and returns true. */
+/* Examines `whois`, the answer of the node at `contact` to GET /raft/whois.  Returns true if that
+ * node belongs to another cluster that has taken over the address of one of our voters.  In that
+ * case, records this node as a survivor of the earlier cluster, and writes the body for POST
+ * /raft/survivor to `notice`. */
 bool survivor_notice_prepare(struct process *process, const char *contact, const cJSON *whois,
                              struct json *notice);
-/* Answers a request on the raft port if it is a notice; returns false for any other request. */
+/* If `request` is for /raft/survivor, records the node that it describes, answers the request, and
+ * returns true.  Returns false for any other path, and leaves the request unanswered. */
 bool survivor_notice_receive(struct node *node, struct http_request *request);
 
 #endif
