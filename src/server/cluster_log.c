@@ -75,9 +75,11 @@ static void log_late_start(struct process *process, raft_id peer, const char *wh
     const char *raft_addr = node_address(process->node, peer);
     uint64_t now = clock_monotonic_ms();
     node_status(process->node, &status);
-    if (!status.bootstrapping || raft_addr == NULL ||
-        (strstr(why, "--join=") == NULL && strncmp(why, "recovered:", 10) != 0) ||
-        (process->late_logged_ms != 0 && now - process->late_logged_ms < ADVICE_AGAIN_MS))
+    bool peer_has_cluster = strstr(why, "--join=") != NULL ||
+                            slice_has_prefix(slice_text(why), slice_text("recovered:"));
+    bool logged_recently =
+        process->late_logged_ms != 0 && now - process->late_logged_ms < ADVICE_AGAIN_MS;
+    if (!status.bootstrapping || raft_addr == NULL || !peer_has_cluster || logged_recently)
         return;
     char *command = server_rejoin_command(process, raft_addr, NULL);
     log_error("another member has begun a cluster without this node; to join it, stop this node "
@@ -168,15 +170,18 @@ static void count_voters(const struct process *process, const struct node_status
         if (!members[i].voter)
             continue;
         out->voters++;
-        out->witnesses += members[i].witness;
-        bool is_seen = members[i].silence_ms < silence_limit_ms(process);
-        out->seen += is_seen;
-        if (!is_seen)
+        if (members[i].witness)
+            out->witnesses++;
+        if (members[i].silence_ms >= silence_limit_ms(process)) {
             text_append(out->silent, sizeof out->silent, ",", members[i].raft_addr);
-        else if (!members[i].witness &&
-                 (out->first[0] == '\0' || strcmp(members[i].raft_addr, out->first) < 0))
+            continue;
+        }
+        out->seen++;
+        bool is_lowest = out->first[0] == '\0' || strcmp(members[i].raft_addr, out->first) < 0;
+        if (is_lowest && !members[i].witness)
             memcpy(out->first, members[i].raft_addr, sizeof out->first);
     }
+    /* A new cluster needs all of its initial members to start.  Later a majority is enough. */
     out->needed = status->bootstrapping ? out->voters : out->voters / 2 + 1;
 }
 
@@ -189,34 +194,43 @@ static bool had_leader_before(const struct process *process)
     return stats.leader_changes > 0;
 }
 
+static const char *waiting_sentence(const struct voter_count *count, bool bootstrapping)
+{
+    if (count->seen >= count->needed)
+        return "waiting for a leader";
+    if (bootstrapping)
+        return "a new cluster starts once all of its initial members are running";
+    return "waiting for a majority";
+}
+
 /* Logs why the node has no leader.  Before the first leader, waiting is part of a normal start, and
  * is logged as info every ten seconds.  The loss of a leader is logged once, as a warning. */
 static void log_waiting(struct process *process, const struct node_status *status, uint64_t now)
 {
-    struct voter_count e;
+    struct voter_count count;
     bool had_leader = had_leader_before(process);
+    bool logged_recently = !had_leader && process->waiting_logged_ms != 0 &&
+                           now - process->waiting_logged_ms < WAITING_AGAIN_MS;
     if (now - process->waiting_since_ms < silence_limit_ms(process) || process->quorum_lost ||
-        (!had_leader && process->waiting_logged_ms != 0 &&
-         now - process->waiting_logged_ms < WAITING_AGAIN_MS))
+        logged_recently)
         return;
-    count_voters(process, status, &e);
+    count_voters(process, status, &count);
     /* A node that has discarded a damaged state (`stateless`) waits for any one member to copy the
      * state from, and not for a majority. */
-    process->quorum_lost = had_leader && !status->stateless && e.seen < e.needed;
+    process->quorum_lost = had_leader && !status->stateless && count.seen < count.needed;
     if (status->stateless && (!had_leader || process->waiting_logged_ms == 0))
         log_warn("waiting for another member to repair the state from",
                  "advice=\"start the other members; one is enough; if all are lost or damaged, "
                  "stop this node and run holdfast recover with its flags\"");
     else if (process->quorum_lost)
         log_warn("the majority is lost: no writes are possible until it is back",
-                 "seen=%u of=%u needed=%u silent=%s", e.seen, e.voters, e.needed, e.silent);
+                 "seen=%u of=%u needed=%u silent=%s", count.seen, count.voters, count.needed,
+                 count.silent);
     else if (!had_leader || process->waiting_logged_ms == 0)
         log_write(had_leader ? LOG_LEVEL_WARN : LOG_LEVEL_INFO,
-                  e.seen >= e.needed ? "waiting for a leader"
-                  : status->bootstrapping
-                      ? "a new cluster starts once all of its initial members are running"
-                      : "waiting for a majority",
-                  "seen=%u of=%u needed=%u silent=%s", e.seen, e.voters, e.needed, e.silent);
+                  waiting_sentence(&count, status->bootstrapping),
+                  "seen=%u of=%u needed=%u silent=%s", count.seen, count.voters, count.needed,
+                  count.silent);
     process->waiting_logged_ms = now;
 }
 
@@ -267,32 +281,34 @@ static void log_witness(struct process *process, const struct node_status *statu
     process->witness_logged_ms = now;
 }
 
-static void log_found(struct process *process, uint64_t now)
+static void note_leader_is_known(struct process *process, uint64_t now)
 {
     if (process->quorum_lost)
         log_info("the majority is back", "after_ms=%" PRIu64, now - process->waiting_since_ms);
     process->quorum_lost = false;
     process->waiting_since_ms = now;
-    process->waiting_logged_ms = process->witness_logged_ms = 0;
+    process->waiting_logged_ms = 0;
+    process->witness_logged_ms = 0;
 }
 
 static void log_learner(struct process *process, const struct node_status *status, uint64_t now)
 {
     if (status->voter) {
-        if (process->logged_percent > 0)
+        if (process->learner_is_logged)
             log_info("now a voter", "index=%" PRIu64, status->applied);
-        process->logged_percent = 0;
+        process->learner_is_logged = false;
         return;
     }
     if (status->leader_commit == 0 ||
-        (process->logged_percent > 0 && now < process->learner_logged_ms))
+        (process->learner_is_logged && now < process->learner_next_log_ms))
         return;
     uint64_t part = 100 * status->applied / status->leader_commit;
     unsigned percent = part > 100 ? 100 : (unsigned)part;
-    if (process->logged_percent == percent + 1)
+    if (process->learner_is_logged && process->logged_percent == percent)
         return;
-    process->logged_percent = percent + 1;
-    process->learner_logged_ms = now + LEARNER_AGAIN_MS;
+    process->learner_is_logged = true;
+    process->logged_percent = percent;
+    process->learner_next_log_ms = now + LEARNER_AGAIN_MS;
     log_info("learner: catching up", "done=%u%% applied=%" PRIu64 " of=%" PRIu64, percent,
              status->applied, status->leader_commit);
 }
@@ -345,13 +361,15 @@ static void on_timer(int fd, short what, void *arg)
     report_to_systemd(process, &status, now);
     log_learner(process, &status, now);
     if (status.leader != 0)
-        log_found(process, now);
+        note_leader_is_known(process, now);
     else
         log_waiting(process, &status, now);
     log_witness(process, &status, now);
     if (status.bootstrapping)
         log_first_start(process, &status, now);
-    if (status.leader != process->leader && (status.leader == 0 || log_leader(process, &status)))
+    if (status.leader == process->leader)
+        return;
+    if (status.leader == 0 || log_leader(process, &status))
         process->leader = status.leader;
 }
 

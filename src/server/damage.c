@@ -71,8 +71,10 @@ void server_restart(void)
 
 static void on_panic(enum exit_status status)
 {
-    if (status != EXIT_STATUS_REFUSED && data_directory_request_check(watch.path) &&
-        status == EXIT_STATUS_CORRUPT && may_restart()) {
+    /* Any panic may be a symptom of damaged files, except a refusal by the cluster. */
+    bool check_is_requested =
+        status != EXIT_STATUS_REFUSED && data_directory_request_check(watch.path);
+    if (check_is_requested && status == EXIT_STATUS_CORRUPT && may_restart()) {
         log_error("restarting to check the data directory", "path=%s", watch.path);
         server_restart();
     }
@@ -93,6 +95,8 @@ enum startup_check server_watch_damage(const struct process *process)
     memcpy(watch.argv + 1, process->argv, (size_t)process->argc * sizeof *watch.argv);
     watch.argv[0] = program_invocation_name;
     watch.argv[1] = server;
+    /* If this start checks the files anyway, a restart for a check would only repeat the failure.
+     */
     watch.restart_from_ms = check == CHECK_NONE ? 0 : UINT64_MAX;
     panic_set_hook(on_panic);
     for (size_t i = 0; i < sizeof crash_signals / sizeof crash_signals[0]; i++)

@@ -33,8 +33,12 @@ void server_print_word(FILE *out, const char *word)
         return;
     }
     fputc('\'', out);
-    for (; *word != '\0'; word++)
-        *word == '\'' ? fputs("'\\''", out) : fputc(*word, out);
+    for (; *word != '\0'; word++) {
+        if (*word == '\'')
+            fputs("'\\''", out);
+        else
+            fputc(*word, out);
+    }
     fputc('\'', out);
 }
 
@@ -151,15 +155,29 @@ static void add_address(struct stored_members *members, struct slice line)
 {
     struct address_list *list = &members->list;
     char text[ADDRESS_MAX + 2], why[WHY_MAX];
-    const char *space = memrchr(line.data, ' ', line.size),
-               *end = (const char *)line.data + line.size;
+    const char *space = memrchr(line.data, ' ', line.size);
+    const char *end = (const char *)line.data + line.size;
     if (space == NULL || list->n == VOTERS_MAX)
         return;
     snprintf(text, sizeof text, "%.*s", (int)(end - space - 1), space + 1);
     for (uint32_t i = 0; i < list->n; i++)
         if (strcmp(list->at[i], text) == 0)
             return;
-    list->n += value_address(text, list->at[list->n], why);
+    if (value_address(text, list->at[list->n], why))
+        list->n++;
+}
+
+static void add_address_of_each_line(struct stored_members *members, struct slice text)
+{
+    const char *at = text.data;
+    const char *text_end = at + text.size;
+    while (at < text_end) {
+        const char *newline = memchr(at, '\n', (size_t)(text_end - at));
+        if (newline == NULL)
+            return;
+        add_address(members, slice_of(at, (size_t)(newline - at)));
+        at = newline + 1;
+    }
 }
 
 /* Collects addresses from one metadata row.  The log has a row "peer.N" for each other member
@@ -169,7 +187,8 @@ static bool on_row(void *arg, struct slice key, struct slice text)
 {
     struct stored_members *members = arg;
     if (slice_has_prefix(key, slice_text("peer."))) {
-        members->peers_ended |= text.size == 0;
+        if (text.size == 0)
+            members->peers_ended = true;
         if (!members->peers_ended)
             add_address(members, text);
     } else if (slice_equal(key, slice_text("raft_addr"))) {
@@ -177,10 +196,8 @@ static bool on_row(void *arg, struct slice key, struct slice text)
         snprintf(members->own, sizeof members->own, "%.*s", (int)text.size,
                  (const char *)text.data);
     } else if (slice_equal(key, slice_text("configuration"))) {
-        const char *at = text.data, *stop = at + text.size, *end;
         members->is_known = true;
-        for (; (end = memchr(at, '\n', (size_t)(stop - at))) != NULL; at = end + 1)
-            add_address(members, slice_of(at, (size_t)(end - at)));
+        add_address_of_each_line(members, text);
     }
     return true;
 }
@@ -197,6 +214,7 @@ static void list_stored(const char *path, bool from_both, char out[PEER_LIST_MAX
     if (includes_own)
         directory_scan_rows(path, READONLY_STATE, on_row, &members);
     strcpy(out, members.is_known || members.list.n > 0 ? "" : "ADDRESS");
+    /* The state's list includes this node.  So a single address there must be this node's own. */
     if (includes_own && members.own[0] == '\0' && members.list.n == 1)
         return;
     for (uint32_t i = 0; i < members.list.n; i++)

@@ -131,7 +131,8 @@ bool etcd_settings_explain_flags(int argc, char **argv)
 {
     bool found = false;
     for (int i = 1; i < argc; i++)
-        found |= advice_for_flag(argv[i]) != NULL && !is_own_flag(argv[i]);
+        if (advice_for_flag(argv[i]) != NULL && !is_own_flag(argv[i]))
+            found = true;
     for (int i = 1; found && i < argc; i++) {
         const char *advice = advice_for_flag(argv[i]);
         if (advice != NULL)

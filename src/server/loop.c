@@ -62,7 +62,10 @@ struct event *loop_event_new(struct loop *loop, int fd, short what, enum loop_pr
  * then after a resume a timer would seem due although libevent fires it much later. */
 static uint64_t to_libevent_clock(uint64_t ms)
 {
-    return (clock_monotonic_us() + 1000 * ms - clock_boot_us() + 500) / 1000;
+    uint64_t libevent_now_us = clock_monotonic_us();
+    uint64_t node_now_us = clock_boot_us();
+    uint64_t converted_us = libevent_now_us + 1000 * ms - node_now_us;
+    return (converted_us + 500) / 1000; /* Round to the nearest millisecond. */
 }
 
 /* Makes sure that the timer fires no later than the node's next deadline.  If the deadline has

@@ -49,8 +49,11 @@ static bool is_within(const char *path, const char *folder)
 static bool is_unmounted(const char *folder)
 {
     struct statx found;
-    return statx(AT_FDCWD, folder, 0, STATX_TYPE, &found) == 0 &&
-           (found.stx_attributes_mask & ~found.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
+    if (statx(AT_FDCWD, folder, 0, STATX_TYPE, &found) != 0)
+        return false;
+    bool kernel_can_tell = (found.stx_attributes_mask & STATX_ATTR_MOUNT_ROOT) != 0;
+    bool is_mount_point = (found.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
+    return kernel_can_tell && !is_mount_point;
 }
 
 bool server_check_mounts(const struct process *process, char *why)
@@ -61,9 +64,14 @@ bool server_check_mounts(const struct process *process, char *why)
     FILE *table = resolve_existing(path, real) ? setmntent("/etc/fstab", "re") : NULL;
     if (table == NULL)
         return true;
-    for (const struct mntent *entry; !is_missing && (entry = getmntent(table)) != NULL;)
-        is_missing = entry->mnt_dir[0] == '/' && realpath(entry->mnt_dir, folder) != NULL &&
-                     strcmp(folder, "/") != 0 && is_within(real, folder) && is_unmounted(folder);
+    while (!is_missing) {
+        const struct mntent *entry = getmntent(table);
+        if (entry == NULL)
+            break;
+        if (entry->mnt_dir[0] != '/' || realpath(entry->mnt_dir, folder) == NULL)
+            continue;
+        is_missing = strcmp(folder, "/") != 0 && is_within(real, folder) && is_unmounted(folder);
+    }
     endmntent(table);
     return !is_missing ||
            reject(why,
@@ -77,7 +85,8 @@ bool server_is_movable(const char *path)
     char copy[DATA_PATH_MAX];
     struct statx found;
     snprintf(copy, sizeof copy, "%s", path);
-    return statx(AT_FDCWD, path, AT_SYMLINK_NOFOLLOW, STATX_TYPE, &found) != 0 ||
-           (!S_ISLNK(found.stx_mode) && (found.stx_attributes & STATX_ATTR_MOUNT_ROOT) == 0 &&
-            access(dirname(copy), W_OK) == 0);
+    if (statx(AT_FDCWD, path, AT_SYMLINK_NOFOLLOW, STATX_TYPE, &found) != 0)
+        return true;
+    bool is_mount_point = (found.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
+    return !S_ISLNK(found.stx_mode) && !is_mount_point && access(dirname(copy), W_OK) == 0;
 }

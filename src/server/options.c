@@ -34,8 +34,10 @@ static bool set_option(struct options *out, const char *where, const char *name,
         if (advice != NULL)
             return reject(why, "%.200s: etcd's %.60s: %s", where, name, advice);
         const char *nearest = flags_nearest(options_table, 0, name);
-        return reject(why, "%.200s: there is no option %.60s%s%s%s", where, name,
-                      nearest ? "; did you mean " : "", nearest ? nearest : "", nearest ? "?" : "");
+        if (nearest == NULL)
+            return reject(why, "%.200s: there is no option %.60s", where, name);
+        return reject(why, "%.200s: there is no option %.60s; did you mean %s?", where, name,
+                      nearest);
     }
     if (flag->read(flag, text, (char *)out + flag->at, reason))
         return true;
@@ -71,10 +73,12 @@ static bool set_from_variable(struct options *out, const char *name, char *why)
 
 static bool set_from_environment(struct options *out, char *why)
 {
-    for (const struct flag *flag = options_table; flag->name != NULL; flag++)
-        if ((flag->former_name != NULL && !set_from_variable(out, flag->former_name, why)) ||
-            !set_from_variable(out, flag->name, why))
+    for (const struct flag *flag = options_table; flag->name != NULL; flag++) {
+        if (flag->former_name != NULL && !set_from_variable(out, flag->former_name, why))
             return false;
+        if (!set_from_variable(out, flag->name, why))
+            return false;
+    }
     return true;
 }
 
@@ -83,9 +87,10 @@ static bool set_from_environment(struct options *out, char *why)
 /* Checks that the options for creating or joining a cluster do not contradict each other. */
 static bool check_bootstrap(const struct options *out, char *why)
 {
-    bool discovers = out->discover.kind != DISCOVER_NONE, enters = out->join.n > 0 || discovers;
-    bool special = out->learner || out->replace[0] != '\0';
-    const char *word = out->learner ? "learner" : "replace";
+    bool discovers = out->discover.kind != DISCOVER_NONE;
+    bool may_join = out->join.n > 0 || discovers;
+    bool must_join = out->learner || out->replace[0] != '\0';
+    const char *join_option = out->learner ? "learner" : "replace";
     if (out->peers.n > 0 && out->join.n > 0)
         snprintf(why, WHY_MAX,
                  "--peers creates a cluster, --join joins an existing one: use only one of them");
@@ -94,18 +99,19 @@ static bool check_bootstrap(const struct options *out, char *why)
                  out->peers.n > 0 ? "peers" : "join");
     else if (!discovers && (out->expect > 0 || out->dns_server[0] != '\0'))
         snprintf(why, WHY_MAX, "%s requires discover", out->expect > 0 ? "expect" : "dns-server");
-    else if (!enters && special)
-        snprintf(why, WHY_MAX, "%s requires join or discover", word);
-    else if (out->rejoin && (!enters || out->storage == STORAGE_MEMORY))
+    else if (!may_join && must_join)
+        snprintf(why, WHY_MAX, "%s requires join or discover", join_option);
+    else if (out->rejoin && (!may_join || out->storage == STORAGE_MEMORY))
         snprintf(why, WHY_MAX, "rejoin requires join or discover, and a data directory");
-    else if (out->expect > 0 && special)
-        snprintf(why, WHY_MAX, "a node with %s cannot create a cluster: remove expect", word);
+    else if (out->expect > 0 && must_join)
+        snprintf(why, WHY_MAX, "a node with %s cannot create a cluster: remove expect",
+                 join_option);
     else if (out->witness && out->leader_priority > 1)
         snprintf(why, WHY_MAX, "a witness never leads: remove leader-priority");
     else if (out->witness && out->learner)
         snprintf(why, WHY_MAX,
                  "a witness only votes, and a learner does not: use only one of them");
-    else if (enters && out->storage == STORAGE_MEMORY && out->replace[0] != '\0')
+    else if (may_join && out->storage == STORAGE_MEMORY && out->replace[0] != '\0')
         snprintf(why, WHY_MAX, "a node with storage=memory cannot replace a member");
     else
         return true;
@@ -166,6 +172,29 @@ static bool check_effect(const struct options *out, char *why)
     return true;
 }
 
+static bool remove_self_from_peers(struct options *out, char *why)
+{
+    struct address_list *peers = &out->peers;
+    uint32_t i = 0;
+    while (i < peers->n) {
+        if (strcmp(peers->at[i], out->http_addr) == 0)
+            return reject(why,
+                          "peers names %s, this node's own http-addr: name the raft "
+                          "addresses of the others",
+                          out->http_addr);
+        if (strcmp(peers->at[i], out->raft_addr) != 0) {
+            i++;
+            continue;
+        }
+        memmove(peers->at[i], peers->at[i + 1], (peers->n - i - 1) * sizeof peers->at[0]);
+        peers->n--;
+        out->is_in_peers = true;
+    }
+    if (peers->n + 1 > VOTERS_MAX)
+        return reject(why, "a cluster has at most %d members", VOTERS_MAX);
+    return true;
+}
+
 /* Runs the checks that involve several options, and fills in the default listen addresses.  Also
  * removes this node's own address from --peers, so that all nodes can be given the same list. */
 static bool check_together(struct options *out, char *why)
@@ -200,26 +229,11 @@ static bool check_together(struct options *out, char *why)
                           "the client and raft listeners both use %s: give http-listen and "
                           "raft-listen different ports",
                           address);
-    struct address_list *peers = &out->peers;
+
     if (!check_bootstrap(out, why) || !check_tls(out, why) || !check_optional(out, why) ||
         !check_effect(out, why))
         return false;
-    for (uint32_t i = 0; i < peers->n; i++) {
-        if (strcmp(peers->at[i], out->raft_addr) == 0) {
-            memmove(peers->at[i], peers->at[i + 1], (peers->n - i - 1) * sizeof peers->at[0]);
-            out->is_in_peers = true;
-            peers->n--;
-            i--;
-        } else if (strcmp(peers->at[i], out->http_addr) == 0) {
-            return reject(why,
-                          "peers names %s, this node's own http-addr: name the raft "
-                          "addresses of the others",
-                          out->http_addr);
-        }
-    }
-    if (peers->n + 1 > VOTERS_MAX)
-        return reject(why, "a cluster has at most %d members", VOTERS_MAX);
-    return true;
+    return remove_self_from_peers(out, why);
 }
 
 /* Finds the path of the configuration file in the flags or in HOLDFAST_CONFIG, and stores it in
@@ -232,7 +246,8 @@ static enum flags_end find_config(int argc, char **argv, struct options *out, ch
     memcpy(copy, argv, (size_t)argc * sizeof *copy);
     enum flags_end end = flags_read(options_table, 0, &argc, copy, out, why);
     free(copy);
-    if (end == FLAGS_READ && out->config[0] == '\0' && variable != NULL && variable[0] != '\0' &&
+    bool uses_variable = !is_set(out->config) && variable != NULL && is_set(variable);
+    if (end == FLAGS_READ && uses_variable &&
         !set_option(out, "HOLDFAST_CONFIG", "config", variable, why))
         end = FLAGS_INVALID;
     return end;
@@ -326,7 +341,9 @@ enum flags_end options_load(int *argc, char **argv, struct options *out, char *w
      * threads. */
     if (out->witness)
         out->http_threads = 0;
-    return end != FLAGS_READ || check_together(out, why) ? end : FLAGS_INVALID;
+    if (end == FLAGS_READ && !check_together(out, why))
+        return FLAGS_INVALID;
+    return end;
 }
 
 /* ---- the format of the log, which is needed to report a mistake in the other options */

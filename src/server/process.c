@@ -109,7 +109,8 @@ static int refuse_start_for(enum err err, const char *sentence)
  * ones. */
 static void stop_serving(struct process *process)
 {
-    uint64_t now_ms = clock_monotonic_ms(), until_ms = process->stop_deadline_ms - STOP_GRACE_MS;
+    uint64_t now_ms = clock_monotonic_ms();
+    uint64_t until_ms = process->stop_deadline_ms - STOP_GRACE_MS;
     process->handover_deadline_ms = 0;
     api_stop(process->api);
     node_stop(process->node, until_ms > now_ms ? (uint32_t)(until_ms - now_ms) : 0);
@@ -132,8 +133,9 @@ static void on_handed_over(struct op *op)
 static void hand_over(struct process *process, uint64_t timeout_ms)
 {
     static const struct member_change to_any = { .type = MEMBER_LEAD };
-    process->handover_deadline_ms =
-        clock_monotonic_ms() + MIN(timeout_ms / 2, process->options.election.max_ms);
+    /* Leave at least half of the shutdown's time for finishing the pending requests. */
+    uint64_t transfer_ms = MIN(timeout_ms / 2, process->options.election.max_ms);
+    process->handover_deadline_ms = clock_monotonic_ms() + transfer_ms;
     process->handover = (struct op){ .type = OP_CHANGE,
                                      .deadline_ms = process->handover_deadline_ms,
                                      .credential.kind = CREDENTIAL_NODE,
@@ -157,10 +159,11 @@ static void on_stop_timer(int fd, short what, void *arg)
         loop_event_add_ms(process->stop_timer, STOP_POLL_MS);
 }
 
-static bool has_other_voter(const struct process *process)
+static bool has_possible_successor(const struct process *process)
 {
     struct node_member members[MEMBERS_MAX];
-    for (uint32_t i = node_members(process->node, members); i-- > 0;)
+    uint32_t n = node_members(process->node, members);
+    for (uint32_t i = 0; i < n; i++)
         if (members[i].voter && !members[i].witness && members[i].id != process->config.identity.id)
             return true;
     return false;
@@ -174,7 +177,7 @@ static void begin_stop(struct process *process, uint64_t timeout_ms)
     if (process->after_removal == REMOVAL_EXIT)
         systemd_stopping(timeout_ms + STOP_GRACE_MS);
     node_status(process->node, &status);
-    if (status.role == RAFT_LEADER && has_other_voter(process))
+    if (status.role == RAFT_LEADER && has_possible_successor(process))
         hand_over(process, timeout_ms);
     else
         stop_serving(process);
@@ -326,7 +329,7 @@ static int check_protections(struct process *process)
 
 /* If --raft-addr differs from the address in the data directory, stores the new address.  Refuses
  * the change without --join or --discover, because the address may just be mistyped. */
-static int check_address(struct process *process)
+static int update_raft_address(struct process *process)
 {
     struct log_store *log = process->log;
     struct identity *identity = &process->config.identity;
@@ -361,23 +364,25 @@ static bool budget_descriptors(struct process *process)
     struct descriptors *share = &process->descriptors;
     /* Members may be added later.  So reserve descriptors for the largest possible cluster, or for
      * as many peers as the limit allows. */
-    uint32_t known = process->config.n_members > 0 ? process->config.n_members - 1 : 0;
-    uint32_t others = VOTERS_MAX - 1 > known ? VOTERS_MAX - 1 : known;
+    uint32_t known_peers = process->config.n_members > 0 ? process->config.n_members - 1 : 0;
+    uint32_t peers = MAX(known_peers, VOTERS_MAX - 1);
     uint32_t threads = (uint32_t)process->options.http_threads;
     /* Each address of --http-listen after the first needs one more listening socket in each HTTP
      * thread. */
-    for (const char *at = process->options.http_listen; (at = strchr(at, ',')) != NULL; at++)
-        limit -= MIN(limit, MAX(threads, 1));
-    while (others > known && !descriptors_share(limit, others, threads, wanted, share))
-        others--;
-    if (!descriptors_share(limit, others, threads, wanted, share)) {
+    uint32_t sockets_per_address = MAX(threads, 1);
+    for (const char *at = process->options.http_listen; *at != '\0'; at++)
+        if (*at == ',')
+            limit -= MIN(limit, sockets_per_address);
+    while (peers > known_peers && !descriptors_share(limit, peers, threads, wanted, share))
+        peers--;
+    if (!descriptors_share(limit, peers, threads, wanted, share)) {
         usage_error("this process is limited to %" PRIu64 " file descriptors, but the node needs "
                     "%" PRIu64 " or more: raise the limit, as with ulimit -n 4096",
                     limit, share->needed);
         return false;
     }
     uint64_t most = share->needed + share->from_peers + share->clients;
-    descriptors_reserve(most < limit ? most : limit - 1);
+    descriptors_reserve(MIN(most, limit - 1));
     if (share->clients < process->options.connections_max)
         log_warn("fewer client connections than max-connections: the limit on file descriptors is "
                  "too low",
@@ -413,19 +418,19 @@ static struct process *process_of(void *arg)
     return (struct process *)(void *)((char *)arg - offsetof(struct process, loop));
 }
 
-static void refused(void *arg, const char *why)
+static void on_refused(void *arg, const char *why)
 {
     server_refused(process_of(arg), why);
 }
 
-static void fenced(void *arg, const char *raft_addr)
+static void on_fenced(void *arg, const char *raft_addr)
 {
     server_advise_on_fence(process_of(arg), raft_addr);
 }
 
 /* Called when the node learns that it was removed from its cluster.  Begins a graceful shutdown.
  * With --rejoin, also decides what the process does after the shutdown (rejoin.h). */
-static void removed(void *arg, const char *why)
+static void on_removed(void *arg, const char *why)
 {
     struct process *process = process_of(arg);
     struct node_status status;
@@ -451,7 +456,7 @@ static void removed(void *arg, const char *why)
         begin_stop(process, REMOVED_STOP_MS);
 }
 
-static void damaged(void *arg, enum err err)
+static void on_damaged(void *arg, enum err err)
 {
     (void)arg;
     panic(err == ERR_IO ? EXIT_STATUS_IO : EXIT_STATUS_CORRUPT,
@@ -470,7 +475,7 @@ static void unseal(void *arg, struct credential *credential, const struct auth_t
     admission_unseal(process_of(arg)->admission, credential, stored, clock_wall_ms());
 }
 
-static void traced(void *arg, const struct op *op, uint64_t took_us)
+static void on_traced(void *arg, const struct op *op, uint64_t took_us)
 {
     if (process_of(arg)->tracer != NULL)
         api_trace_forwarded(process_of(arg)->tracer, op, took_us);
@@ -480,13 +485,13 @@ static int open_node(struct process *process)
 {
     char message[STORAGE_MESSAGE_MAX];
     struct node_host host = loop_host(&process->loop);
-    host.refused = refused;
-    host.removed = removed;
-    host.fenced = fenced;
-    host.damaged = damaged;
+    host.refused = on_refused;
+    host.removed = on_removed;
+    host.fenced = on_fenced;
+    host.damaged = on_damaged;
     host.is_root = is_root;
     host.unseal = unseal;
-    host.traced = traced;
+    host.traced = on_traced;
     process->config.bootstraps = !server_has_joined(&process->config.identity);
     enum err err =
         node_new(&process->config, &host, process->log, process->state, process->snapshots,
@@ -517,7 +522,7 @@ static void network_statistics(void *arg, struct network_stats *out)
     transport_stats(process->transport, out);
 }
 
-static int open_gate(struct process *process)
+static int open_admission(struct process *process)
 {
     const struct admission_config config = server_admission_config(&process->options);
     char why[WHY_MAX];
@@ -533,7 +538,7 @@ static void on_raft_port_request(void *arg, struct http_request *request)
         api_handle(process->api, request);
 }
 
-static int open_server(struct process *process)
+static int open_api(struct process *process)
 {
     const struct options *options = &process->options;
     if (options->trace_url[0] != '\0')
@@ -643,10 +648,11 @@ static int open_all(struct process *process)
     enum err err = server_check_addresses(process, why);
     if (err != OK)
         return err == ERR_IO ? refuse_start(why) : postpone_start(why);
-    static int (*const steps[])(struct process *) = { find_cluster,  check_former_data, open_stores,
-                                                      check_address, open_transport,    open_node,
-                                                      check_removed, check_protections, open_gate,
-                                                      open_server };
+    /* Each step of the start returns an exit status.  The first failure skips the other steps. */
+    static int (*const steps[])(struct process *) = {
+        find_cluster, check_former_data, open_stores,       update_raft_address, open_transport,
+        open_node,    check_removed,     check_protections, open_admission,      open_api,
+    };
     int status = EXIT_STATUS_OK;
     for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++)
         if (status == EXIT_STATUS_OK && !process->stopped_early)

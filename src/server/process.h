@@ -71,9 +71,10 @@ struct process {
 
     /* cluster_log.c */
     struct event *watch_timer;
-    raft_id leader;          /* the last one that was logged */
-    unsigned logged_percent; /* progress of the learner plus one; 0: not logged */
-    uint64_t learner_logged_ms;
+    raft_id leader; /* the last one that was logged */
+    bool learner_is_logged;
+    unsigned logged_percent;
+    uint64_t learner_next_log_ms;
     uint64_t waiting_since_ms, waiting_logged_ms; /* for a leader */
     bool quorum_lost;                             /* and the warning was logged */
     uint64_t witness_logged_ms;                   /* that a witness prevents an election */

@@ -13,8 +13,12 @@
 uint64_t server_protections(const struct options *options)
 {
     bool has_peer_tls = options->cluster_key_file[0] != '\0' || options->peer_cert[0] != '\0';
-    return (options->auth && !options->optional.auth ? PROTECTED_BY_AUTH : 0U) |
-           (has_peer_tls && !options->optional.peer_tls ? PROTECTED_BY_PEER_TLS : 0U);
+    uint64_t required = 0;
+    if (options->auth && !options->optional.auth)
+        required |= PROTECTED_BY_AUTH;
+    if (has_peer_tls && !options->optional.peer_tls)
+        required |= PROTECTED_BY_PEER_TLS;
+    return required;
 }
 
 bool server_check_protections(const struct options *options, const struct statemachine *sm,

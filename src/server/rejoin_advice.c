@@ -42,7 +42,8 @@ static void list_others(const struct process *process, char out[PEER_LIST_MAX])
         server_stored_peers(process->path, out);
     const struct options *options = &process->options;
     const struct address_list *given = options->peers.n > 0 ? &options->peers : &options->join;
-    if (given->n == 0 || (out[0] != '\0' && strcmp(out, "ADDRESS") != 0))
+    bool has_found_members = out[0] != '\0' && strcmp(out, "ADDRESS") != 0;
+    if (has_found_members || given->n == 0)
         return;
     out[0] = '\0';
     for (uint32_t i = 0; i < given->n; i++)
@@ -72,13 +73,14 @@ static char *start_command(const struct process *process, char *before, const ch
         if (flag == NULL)
             continue;
         /* The value may be a separate word, as in `--id n1`. */
-        bool apart = flag->argument != NULL && value == NULL;
+        bool has_separate_value = flag->argument != NULL && value == NULL;
         if ((flag->groups & OPTION_BOOTSTRAP) == 0) {
             server_print_word(out, process->argv[i]);
-            if (apart)
+            if (has_separate_value)
                 server_print_word(out, process->argv[i + 1]);
         }
-        i += apart;
+        if (has_separate_value)
+            i++;
     }
     fprintf(out, " --%s=%s", entry, addresses);
     if (replace != NULL)
@@ -163,8 +165,9 @@ void server_warn_if_alone(const struct process *process)
     for (uint32_t i = asked->n; i > 0; i--)
         if (strcmp(asked->at[i - 1], options->raft_addr) != 0)
             other = asked->at[i - 1];
-    if (other == NULL || server_has_joined(identity) || identity->recovered_at != 0 ||
-        strchr(identity->members, ',') != NULL || node_members(process->node, members) > 1)
+    bool began_alone = !server_has_joined(identity) && identity->recovered_at == 0 &&
+                       strchr(identity->members, ',') == NULL;
+    if (other == NULL || !began_alone || node_members(process->node, members) > 1)
         return;
     char *command = server_rejoin_command(process, other, NULL);
     log_warn(

@@ -122,7 +122,8 @@ struct stand_in *stand_in_start(const struct options *options, struct tls *clien
                                 const char *why)
 {
     struct stand_in *stand_in = memory_new(sizeof *stand_in);
-    struct event_base *base = stand_in->base = event_base_new();
+    struct event_base *base = event_base_new();
+    stand_in->base = base;
     if (base == NULL || pipe2(stand_in->stop_pipe, O_CLOEXEC) != 0)
         panic(EXIT_STATUS_IO, "cannot create the event loop that answers probes");
     stand_in->why = why;

@@ -20,6 +20,7 @@
 
 enum {
     STATUS_BYTES_MAX = 1024,
+    FEEDS_PER_INTERVAL = 3,
     /* The extra time that we ask systemd for, to close the files after the node has stopped. */
     EXIT_MS = 10 * 1000,
 };
@@ -76,7 +77,8 @@ void systemd_watchdog(uint64_t now_ms)
     const char *interval = getenv("WATCHDOG_USEC");
     if (interval == NULL || now_ms < due_ms)
         return;
-    due_ms = now_ms + strtoull(interval, NULL, 10) / 1000 / 3;
+    uint64_t interval_ms = strtoull(interval, NULL, 10) / 1000;
+    due_ms = now_ms + interval_ms / FEEDS_PER_INTERVAL;
     /* A lost notification needs no retry, because the next ones are due before the watchdog
      * expires. */
     notify("WATCHDOG=1");

@@ -46,9 +46,9 @@ static bool check_tokens(const struct options *options, char *why)
 {
     char host[256];
     bool requires_tls = options->tls_cert[0] != '\0' && !options->optional.client_tls;
-    if (!options->auth || requires_tls || options->insecure ||
-        (address_is_loopback(options->http_addr, true) &&
-         address_is_loopback(options->http_listen, true)))
+    bool is_local = address_is_loopback(options->http_addr, true) &&
+                    address_is_loopback(options->http_listen, true);
+    if (!options->auth || requires_tls || options->insecure || is_local)
         return true;
     if (options->optional.client_tls)
         return reject(why, "while client-tls is optional, clients can send their tokens in plain "
@@ -175,13 +175,14 @@ void server_reload_tls(struct process *process, bool now, struct reloaded *out)
 static void warn_of_expiry(const struct tls *tls, const char *option, const char *path,
                            bool *is_logged)
 {
-    int64_t left = tls != NULL && tls_expires(tls) != 0 ? tls_expires(tls) - time(NULL) : INT64_MAX;
-    bool is_soon = left < (int64_t)CERTIFICATE_WARN_DAYS * DAY_S;
-    if (left <= 0)
+    bool can_expire = tls != NULL && tls_expires(tls) != 0;
+    int64_t left_s = can_expire ? tls_expires(tls) - time(NULL) : INT64_MAX;
+    bool is_soon = left_s < (int64_t)CERTIFICATE_WARN_DAYS * DAY_S;
+    if (left_s <= 0)
         log_error("a certificate has expired", "for=%s file=%s", option, path);
     else if (is_soon)
         log_warn("a certificate expires soon", "for=%s file=%s days_left=%lld", option, path,
-                 (long long)(left / DAY_S));
+                 (long long)(left_s / DAY_S));
     else if (*is_logged)
         log_info("a certificate has been renewed", "for=%s file=%s", option, path);
     *is_logged = is_soon;

@@ -110,11 +110,16 @@ static bool read_address(const cJSON *item, char out[ADDRESS_MAX + 1])
 static bool read_set(const cJSON *json, const char *name, struct address_list *out)
 {
     const cJSON *item, *array = tree_get(json, name);
-    bool good = cJSON_IsArray(array);
     out->n = 0;
-    cJSON_ArrayForEach(item, array) good =
-        good && out->n < MEMBERS_MAX && read_address(item, out->at[out->n]) && ++out->n > 0;
-    return good;
+    if (!cJSON_IsArray(array))
+        return false;
+    cJSON_ArrayForEach(item, array)
+    {
+        if (out->n == MEMBERS_MAX || !read_address(item, out->at[out->n]))
+            return false;
+        out->n++;
+    }
+    return true;
 }
 
 static void read_reply(const struct discovery *discovery, struct slice text,
@@ -129,9 +134,8 @@ static void read_reply(const struct discovery *discovery, struct slice text,
     if (answer_id(json, "waits", &out->nonce) && read_set(json, "ready", &out->set) &&
         cJSON_IsNumber(expect)) {
         out->kind = WHOIS_WAITING;
-        out->expect = expect->valuedouble >= 0 && expect->valuedouble <= VOTERS_MAX
-                          ? (uint32_t)expect->valuedouble
-                          : 0;
+        bool is_in_range = expect->valuedouble >= 0 && expect->valuedouble <= VOTERS_MAX;
+        out->expect = is_in_range ? (uint32_t)expect->valuedouble : 0;
     } else if (answer_id(json, "cluster_id", &out->cluster) &&
                read_set(json, "first_members", &out->set)) {
         out->kind = WHOIS_MEMBER;
@@ -168,7 +172,8 @@ static void send_whois(struct discoverer *discoverer, const char *contact)
      * So on_reply checks the certificate later, against the raft address in the answer. */
     request.any_host = true;
     request.response_max = WHOIS_MAX;
-    request.connect_timeout_ms = request.response_timeout_ms = REQUEST_TIMEOUT_MS;
+    request.connect_timeout_ms = REQUEST_TIMEOUT_MS;
+    request.response_timeout_ms = REQUEST_TIMEOUT_MS;
     for (uint32_t i = 0; i < round->n; i++)
         if (strcmp(round->replies[i].contact, contact) == 0)
             return;
@@ -176,7 +181,8 @@ static void send_whois(struct discoverer *discoverer, const char *contact)
         return;
     struct whois_request *whois_request = &discoverer->requests[round->n];
     *whois_request =
-        (struct whois_request){ .discoverer = discoverer, .reply = &round->replies[round->n++] };
+        (struct whois_request){ .discoverer = discoverer, .reply = &round->replies[round->n] };
+    round->n++;
     snprintf(whois_request->reply->contact, sizeof whois_request->reply->contact, "%s", contact);
     discoverer->n_pending++;
     http_client_start(discoverer->base, &request, on_reply, whois_request);
@@ -259,7 +265,9 @@ static enum discovery_verdict run_rounds(struct discoverer *discoverer)
          * is ready. */
         if (awaits_first_members(discoverer))
             systemd_ready();
-        pause_ms = log_reason(discoverer, why) ? PAUSE_MIN_MS : MIN(pause_ms * 3 / 2, PAUSE_MAX_MS);
+        bool is_new_reason = log_reason(discoverer, why);
+        uint32_t longer_pause_ms = MIN(pause_ms + pause_ms / 2, PAUSE_MAX_MS);
+        pause_ms = is_new_reason ? PAUSE_MIN_MS : longer_pause_ms;
         uint64_t until_ms = clock_monotonic_ms() + pause_ms;
         while (!discoverer->ending && clock_monotonic_ms() < until_ms)
             run_loop_for(discoverer, POLL_MS);
@@ -307,6 +315,32 @@ static struct discoverer *open_discoverer(const struct process *process, char *w
     return NULL;
 }
 
+/* Fills `peers` with the other nodes of the agreed set, as if they had been given in --peers. */
+static void list_peers(const struct discovery *discovery, struct address_list *peers)
+{
+    for (uint32_t i = 0; i < discovery->ready.n; i++) {
+        if (strcmp(discovery->ready.at[i], discovery->raft_addr) == 0)
+            continue;
+        memcpy(peers->at[peers->n], discovery->ready.at[i], sizeof peers->at[0]);
+        peers->n++;
+    }
+}
+
+/* Fills `join` with the members that answered in the last round, as if --join had named them. */
+static void list_members_to_join(const struct discoverer *discoverer, struct address_list *join)
+{
+    for (uint32_t i = 0; i < discoverer->round.n && join->n < VOTERS_MAX; i++) {
+        const struct whois_reply *reply = &discoverer->round.replies[i];
+        if (reply->kind != WHOIS_MEMBER)
+            continue;
+        /* With TLS, use the member's raft address, because its certificate may not name the IP
+         * address that DNS returned. */
+        const char *address = discoverer->tls != NULL ? reply->raft_addr : reply->contact;
+        memcpy(join->at[join->n], address, sizeof join->at[0]);
+        join->n++;
+    }
+}
+
 bool server_discover(struct process *process, char *why)
 {
     struct options *options = &process->options;
@@ -315,20 +349,12 @@ bool server_discover(struct process *process, char *why)
         return false;
     enum discovery_verdict verdict = run_rounds(discoverer);
     process->stopped_early = verdict == DISCOVERY_WAIT;
-    options->join.n = options->peers.n = 0;
+    options->join.n = 0;
+    options->peers.n = 0;
     if (verdict == DISCOVERY_BOOTSTRAP)
-        for (uint32_t i = 0; i < discoverer->discovery.ready.n; i++)
-            if (strcmp(discoverer->discovery.ready.at[i], options->raft_addr) != 0)
-                memcpy(options->peers.at[options->peers.n++], discoverer->discovery.ready.at[i],
-                       sizeof options->peers.at[0]);
-    for (uint32_t i = 0; verdict == DISCOVERY_JOIN && i < discoverer->round.n; i++)
-        if (discoverer->round.replies[i].kind == WHOIS_MEMBER && options->join.n < VOTERS_MAX)
-            /* With TLS, join by the member's raft address, because its certificate may not name the
-             * IP address that DNS returned. */
-            memcpy(options->join.at[options->join.n++],
-                   discoverer->tls != NULL ? discoverer->round.replies[i].raft_addr
-                                           : discoverer->round.replies[i].contact,
-                   sizeof options->join.at[0]);
+        list_peers(&discoverer->discovery, &options->peers);
+    else if (verdict == DISCOVERY_JOIN)
+        list_members_to_join(discoverer, &options->join);
     close_discoverer(discoverer);
     if (verdict == DISCOVERY_BOOTSTRAP)
         log_info("all nodes are ready: creating the cluster", "nodes=%u", options->peers.n + 1);

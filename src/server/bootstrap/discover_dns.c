@@ -21,6 +21,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* The data of an SRV record is a priority, a weight and a port, of two bytes each, followed by the
+ * name of the target host. */
+enum { SRV_PORT_OFFSET = 4, SRV_TARGET_OFFSET = 6 };
+
 enum { DNS_ANSWER_MAX = 16 * 1024, DNS_TIMEOUT_S = 2, DNS_TRIES = 2 };
 
 struct dns_client {
@@ -111,7 +115,7 @@ static bool add_addresses(struct dns_client *client, const char *name, uint16_t 
         size_t size;
     } kinds[] = { { ns_t_a, AF_INET, 4 }, { ns_t_aaaa, AF_INET6, 16 } };
     uint32_t added = 0;
-    for (size_t k = 0; k < 2 && added == 0; k++) {
+    for (size_t k = 0; k < sizeof kinds / sizeof kinds[0] && added == 0; k++) {
         int n = query(client, name, kinds[k].type);
         if (n < 0)
             return false;
@@ -139,15 +143,16 @@ static bool add_services(struct dns_client *client, const char *name, struct con
     for (int i = 0; i < n && n_targets < CONTACTS_MAX; i++) {
         ns_rr record;
         if (ns_parserr(&client->message, ns_s_an, i, &record) != 0 ||
-            ns_rr_type(record) != ns_t_srv || ns_rr_rdlen(record) < 7)
+            ns_rr_type(record) != ns_t_srv || ns_rr_rdlen(record) <= SRV_TARGET_OFFSET)
             continue;
-        /* An SRV record holds the priority, the weight and the port, of two bytes each, and then
-         * the target's name. */
+
         const unsigned char *data = ns_rr_rdata(record);
-        if (dn_expand(ns_msg_base(client->message), ns_msg_end(client->message), data + 6,
-                      targets[n_targets].name, sizeof targets[0].name) < 0)
+        if (dn_expand(ns_msg_base(client->message), ns_msg_end(client->message),
+                      data + SRV_TARGET_OFFSET, targets[n_targets].name,
+                      sizeof targets[0].name) < 0)
             continue;
-        targets[n_targets++].port = (uint16_t)ns_get16(data + 4);
+        targets[n_targets].port = (uint16_t)ns_get16(data + SRV_PORT_OFFSET);
+        n_targets++;
     }
     for (uint32_t i = 0; i < n_targets; i++)
         if (!add_addresses(client, targets[i].name, targets[i].port, 1, out))

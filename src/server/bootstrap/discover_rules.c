@@ -131,14 +131,16 @@ static bool all_committed(const struct discovery *discovery, const struct round 
 static bool may_leave_set(const struct discovery *discovery, const struct round *round, char *why)
 {
     const struct address_list *left = &discovery->left;
-    uint32_t free_nodes = 0;
+    uint32_t not_ready = 0;
     for (uint32_t i = 0; i < left->n; i++) {
         const struct whois_reply *reply = reply_of(round, left->at[i]);
         if (strcmp(left->at[i], discovery->raft_addr) == 0 ||
             (reply != NULL && !same(&reply->set, left)))
-            free_nodes++;
+            not_ready++;
     }
-    if (left->n == 0 || left->n - free_nodes < left->n / 2 + 1)
+    uint32_t majority = left->n / 2 + 1;
+    uint32_t may_still_bootstrap = left->n - not_ready;
+    if (may_still_bootstrap < majority)
         return true;
     return reject(why,
                   "this node was ready to form a cluster with others (%.200s ...) before DNS "
@@ -207,11 +209,11 @@ static bool all_wait(const struct discovery *discovery, const struct round *roun
     return self;
 }
 
-/* Stores in `out` the nodes that this round suggests as the initial members.  `twice` says whether
- * the previous lookup returned the same addresses.  If there is no complete and confirmed set yet,
- * leaves `out` empty, and writes the reason to `why`. */
-static void wanted_set(const struct discovery *discovery, const struct round *round, bool twice,
-                       struct address_list *out, char *why)
+/* Stores in `out` the nodes that this round suggests as the initial members.  `is_confirmed` says
+ * whether the previous lookup returned the same addresses.  If there is no complete and confirmed
+ * set yet, leaves `out` empty, and writes the reason to `why`. */
+static void wanted_set(const struct discovery *discovery, const struct round *round,
+                       bool is_confirmed, struct address_list *out, char *why)
 {
     uint32_t expect = discovery->expect;
     out->n = 0;
@@ -232,7 +234,7 @@ static void wanted_set(const struct discovery *discovery, const struct round *ro
                  round->seen.total, COUNTED(expect, "expected address"));
     } else if (!all_wait(discovery, round, out, why)) {
         out->n = 0;
-    } else if (!twice) {
+    } else if (!is_confirmed) {
         snprintf(why, WHY_MAX, "found %s, as expected; repeating the lookup to confirm",
                  COUNTED(expect, "address"));
         out->n = 0;
@@ -256,7 +258,7 @@ static void remember_contacts(struct discovery *discovery, const struct round *r
 }
 
 static enum discovery_verdict decide(struct discovery *discovery, const struct round *round,
-                                     bool twice, char *why)
+                                     bool is_confirmed, char *why)
 {
     struct address_list want = { .n = 0 };
     struct address_list *ready = &discovery->ready, *left = &discovery->left;
@@ -266,7 +268,7 @@ static enum discovery_verdict decide(struct discovery *discovery, const struct r
     bool joins = !awaited && any_member(round);
     if (!awaited && !joins) {
         char reason[WHY_MAX] = "";
-        wanted_set(discovery, round, twice, &want, reason);
+        wanted_set(discovery, round, is_confirmed, &want, reason);
         if (want.n == 0 && ready->n == 0)
             snprintf(why, WHY_MAX, "%s", reason);
         if (want.n == 0)
@@ -296,8 +298,8 @@ enum discovery_verdict discovery_decide(struct discovery *discovery, const struc
                                         char *why)
 {
     why[0] = '\0';
-    bool twice = discovery->has_previous && same_contacts(&discovery->before, &round->seen);
-    enum discovery_verdict verdict = decide(discovery, round, twice, why);
+    bool is_confirmed = discovery->has_previous && same_contacts(&discovery->before, &round->seen);
+    enum discovery_verdict verdict = decide(discovery, round, is_confirmed, why);
     discovery->before = round->seen;
     discovery->has_previous = true;
     remember_contacts(discovery, round);

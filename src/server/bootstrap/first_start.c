@@ -47,7 +47,7 @@ static void add_member(struct node_config *config, const char *raft_addr)
     memcpy(member->raft_addr, raft_addr, strlen(raft_addr) + 1);
 }
 
-static bool join_members(struct node_config *config, char *why)
+static bool format_member_list(struct node_config *config, char *why)
 {
     char *out = config->identity.members;
     size_t used = 0;
@@ -74,6 +74,7 @@ void server_live_settings(const struct options *options, struct node_config *con
     config->leader_priority = (uint8_t)options->leader_priority;
     config->quota = options->quota;
     config->snapshot_rate = options->snapshot_rate;
+    /* By default the write buffer gets an eighth of the memory, up to a maximum. */
     uint64_t cache_bytes = MIN(memory_budget(MEMORY_AMPLE) / 8, CACHE_BYTES_DEFAULT_MAX);
     config->cache_bytes = options->cache_bytes > 0 ? options->cache_bytes : cache_bytes;
     config->history_bytes = options->history_bytes;
@@ -92,7 +93,8 @@ static void take_settings(struct process *process)
     config->log_keep_bytes = LOG_KEEP_BYTES_MAX;
     config->protections = server_protections(options);
     server_live_settings(options, config);
-    config->pre_vote = config->check_quorum = true;
+    config->pre_vote = true;
+    config->check_quorum = true;
     random_bytes(&config->seed, sizeof config->seed);
     random_bytes(config->secret, sizeof config->secret);
 }
@@ -115,7 +117,9 @@ static void use_stored_members(struct process *process)
             add_member(&process->config, address);
         if (joined && join->n < VOTERS_MAX && address_valid(slice_text(address)))
             memcpy(join->at[join->n++], address, sizeof address);
-        at += size + (at[size] == ',');
+        at += size;
+        if (*at == ',')
+            at++;
     }
 }
 
@@ -171,7 +175,7 @@ static bool refuse_other_kind(const struct process *process, const char *path, c
  * is no directory, notes whether the node must join or discover a cluster.  Sets *known to false if
  * neither applies, so that the node has to bootstrap a new cluster.  On failure, returns false with
  * a message in `why`, and may set *cause. */
-static bool join_identity(struct process *process, bool *known, enum err *cause, char *why)
+static bool find_identity(struct process *process, bool *known, enum err *cause, char *why)
 {
     const struct options *options = &process->options;
     struct identity *identity = &process->config.identity;
@@ -231,7 +235,7 @@ bool server_first_members(const struct options *options, struct node_config *con
     for (uint32_t i = 0; i < options->peers.n; i++)
         add_member(config, options->peers.at[i]);
     qsort(config->members, config->n_members, sizeof config->members[0], by_address);
-    if (!join_members(config, why))
+    if (!format_member_list(config, why))
         return false;
 
     raft_id ids[MEMBERS_MAX];
@@ -266,7 +270,7 @@ enum err server_identity(struct process *process, char *why)
     bool known;
     enum err cause = ERR_BAD_REQUEST;
     take_settings(process);
-    if (join_identity(process, &known, &cause, why) && (known || server_bootstrap(process, why)))
+    if (find_identity(process, &known, &cause, why) && (known || server_bootstrap(process, why)))
         return OK;
     return cause;
 }

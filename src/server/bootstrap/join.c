@@ -102,19 +102,24 @@ static bool read_response(struct process *process, struct slice text)
     if (config->identity.incarnation_chosen)
         good = good && answer_id(json, "id", &config->identity.id) && config->identity.id != 0;
     config->n_members = 0;
-    cJSON_ArrayForEach(member, tree_get(json, "first_members")) good =
-        good && config->n_members < MEMBERS_MAX &&
-        read_member(member, &config->members[config->n_members++]);
+    cJSON_ArrayForEach(member, tree_get(json, "first_members"))
+    {
+        good = good && config->n_members < MEMBERS_MAX &&
+               read_member(member, &config->members[config->n_members]);
+        if (good)
+            config->n_members++;
+    }
     /* Record the addresses of the current members in the identity, as many as fit.  They are not
      * the Raft configuration.  The node only logs them, and asks them if it has to repeat the
      * join. */
     char *out = config->identity.members;
-    size_t used = (size_t)snprintf(out, META_TEXT_MAX, "%s", JOINED), first = used;
+    size_t used = (size_t)snprintf(out, META_TEXT_MAX, "%s", JOINED);
+    size_t first = used;
     struct node_peer peer;
     cJSON_ArrayForEach(member, tree_get(json, "members"))
     {
         good = good && read_member(member, &peer);
-        if (good && used + strlen(peer.raft_addr) + 2 < META_TEXT_MAX)
+        if (good && used + strlen(peer.raft_addr) + sizeof "," < META_TEXT_MAX)
             used += (size_t)snprintf(out + used, META_TEXT_MAX - used, "%s%s",
                                      used > first ? "," : "", peer.raft_addr);
     }
@@ -159,8 +164,10 @@ static bool is_final(const struct refusal *refusal, unsigned *unknown)
 {
     static const char *const codes[] = { "bad_request", "member_exists", "too_large",
                                          "unsupported_media_type", "method_not_allowed" };
-    if (strcmp(refusal->code, "no_such_member") == 0)
-        return ++*unknown > UNKNOWN_MAX;
+    if (strcmp(refusal->code, "no_such_member") == 0) {
+        *unknown += 1;
+        return *unknown > UNKNOWN_MAX;
+    }
     for (size_t i = 0; i < sizeof codes / sizeof codes[0]; i++)
         if (strcmp(refusal->code, codes[i]) == 0)
             return true;
@@ -231,7 +238,11 @@ static enum joining ask_members(struct process *process, struct question *questi
         struct refusal refusal;
         if (strcmp(join->at[i], process->options.raft_addr) == 0)
             continue;
-        question_ask(question, tries++ / join->n, join->at[i], &response);
+        /* The key file may hold several cluster keys.  Try the next one on each pass over the list.
+         */
+        unsigned key = tries / join->n;
+        tries++;
+        question_ask(question, key, join->at[i], &response);
         enum joining result =
             judge_response(process, join->at[i], &response, &refusal, &unknown, why);
         blob_unref(response.body);

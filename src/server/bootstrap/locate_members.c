@@ -49,6 +49,7 @@ enum {
      * second. */
     SILENT_MS = 3000,
     LOG_AGAIN_ROUNDS = 10,
+    /* One request for each member, and for each address from --join, --peers and DNS. */
     REQUESTS_MAX = 3 * MEMBERS_MAX + CONTACTS_MAX,
 };
 
@@ -288,8 +289,8 @@ static void on_timer(int fd, short what, void *arg)
         return;
     locator->round++;
     struct node_member members[MEMBERS_MAX];
-    for (uint32_t i = node_members(process->node, members); i-- > 0;)
-        send_whois(locator, members[i].raft_addr);
+    for (uint32_t i = node_members(process->node, members); i > 0; i--)
+        send_whois(locator, members[i - 1].raft_addr);
     if (status.bootstrapping)
         return;
     for (uint32_t i = 0; i < options->join.n; i++)
@@ -302,7 +303,8 @@ static void on_timer(int fd, short what, void *arg)
 
 void server_locator_start(struct process *process)
 {
-    struct locator *locator = process->locator = memory_new(sizeof *locator);
+    struct locator *locator = memory_new(sizeof *locator);
+    process->locator = locator;
     locator->process = process;
     locator->timer = loop_event_new(&process->loop, -1, 0, LOOP_PRIORITY_PEERS, on_timer, locator);
     loop_event_add_ms(locator->timer, FIRST_ROUND_MS);
