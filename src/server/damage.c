@@ -8,14 +8,15 @@
  *
  * A damaged page can also make LMDB crash.  After a crash signal we only leave the marker, and let
  * the process die as usual.  The cause may be a bug, and then the core dump matters. */
+#include "damage.h"
+
 #include "process.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/clock.h>
-#include <holdfast/data_directory.h>
+#include <holdfast/directory_advice.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
-#include <holdfast/server.h>
 
 #include <errno.h>
 #include <signal.h>

@@ -4,16 +4,15 @@
  * The directory may hold the last copy of the data, and only the operator knows whether it does.
  * So no command deletes anything.  A command that moves data fails if it is pasted twice, because
  * its target then exists. */
-#include "process.h"
+#include <holdfast/directory_advice.h>
+
+#include "mount_check.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/clock.h>
 #include <holdfast/directory_scan.h>
-#include <holdfast/limits.h>
-#include <holdfast/options.h>
 #include <holdfast/panic.h>
 #include <holdfast/readonly.h>
-#include <holdfast/server.h>
 #include <holdfast/text.h>
 #include <holdfast/values.h>
 

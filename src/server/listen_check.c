@@ -3,11 +3,12 @@
  * The check runs before the data directory is created, so that a mistyped address is never stored
  * there.  A node that has run before with the same raft address waits for a missing address instead
  * of failing.  At boot, the network or DNS may come up after the node. */
+#include "listen_check.h"
+
 #include "process.h"
 #include "supervisor.h"
 
 #include <holdfast/address.h>
-#include <holdfast/err.h>
 #include <holdfast/http.h>
 #include <holdfast/log.h>
 #include <holdfast/options.h>

@@ -5,8 +5,11 @@
  * start empty.  A single node would then serve an empty store, and a member would be refused by its
  * cluster for good.  So before a node creates a data directory, we look in /etc/fstab for a disk
  * that belongs there and is not mounted. */
+#include "mount_check.h"
+
 #include "process.h"
 
+#include <holdfast/directory_advice.h>
 #include <holdfast/values.h>
 
 #include <fcntl.h>

@@ -8,11 +8,22 @@
  * requests, and a timer ends the event loop once the pending requests have been answered.
  * docs/internals/PROCESS.md describes these steps. */
 #include "process.h"
+#include "bootstrap/discover.h"
+#include "bootstrap/first_start.h"
 #include "bootstrap/former_data.h"
+#include "bootstrap/join.h"
+#include "bootstrap/locate_members.h"
 #include "bootstrap/survivor_notice.h"
+#include "cluster_log.h"
+#include "damage.h"
+#include "listen_check.h"
 #include "loop.h"
+#include "rejoin.h"
+#include "rejoin_advice.h"
+#include "reload.h"
 #include "stand_in.h"
 #include "supervisor.h"
+#include "tls_files.h"
 
 #include <holdfast/address.h>
 #include <holdfast/admission.h>
@@ -23,6 +34,7 @@
 #include <holdfast/command_line.h>
 #include <holdfast/data_directory.h>
 #include <holdfast/descriptors.h>
+#include <holdfast/directory_advice.h>
 #include <holdfast/directory_identity.h>
 #include <holdfast/err.h>
 #include <holdfast/etcd_settings.h>
@@ -40,6 +52,7 @@
 #include <holdfast/options.h>
 #include <holdfast/panic.h>
 #include <holdfast/peer.h>
+#include <holdfast/protections.h>
 #include <holdfast/raft.h>
 #include <holdfast/server.h>
 #include <holdfast/storage.h>
@@ -725,10 +738,10 @@ static void run(struct process *process)
     watch_signals(process);
     server_allow_restart(process);
     server_watch_tls(process);
-    struct network_events events = cluster_log_events(process);
+    process->cluster_log = cluster_log_start(process);
+    struct network_events events = cluster_log_events(process->cluster_log);
     transport_start(process->transport, &events);
     loop_start(&process->loop, process->node);
-    cluster_log_start(process);
     server_locator_start(process);
     if (event_base_dispatch(process->loop.base) < 0)
         panic(EXIT_STATUS_IO, "the event loop failed");
@@ -758,10 +771,11 @@ static void close_all(struct process *process)
     if (process->transport != NULL)
         transport_set_handler(process->transport, NULL, NULL);
     transport_free(process->transport);
+    cluster_log_free(process->cluster_log);
     memory_disk_free(process->disk);
     data_directory_close(process->directory);
-    struct event *events[] = { process->sigterm,    process->sigint,    process->sighup,
-                               process->stop_timer, process->tls_timer, process->watch_timer };
+    struct event *events[] = { process->sigterm, process->sigint, process->sighup,
+                               process->stop_timer, process->tls_watch.timer };
     for (size_t i = 0; i < sizeof events / sizeof events[0]; i++)
         if (events[i] != NULL)
             event_free(events[i]);
@@ -792,7 +806,7 @@ int server_command(int argc, char **argv)
                   (enum log_format)process->options.log_format, process->options.id);
         etcd_settings_warn_of_variables();
         server_data_path(&process->options, process->path, sizeof process->path);
-        enum err err = server_identity(process, why);
+        enum err err = server_find_identity(process, why);
         if (err != OK)
             status = err == ERR_NOT_FOUND ? postpone_start(why) : refuse_start_for(err, why);
     }

@@ -5,7 +5,7 @@
  * which of these protections it requires, and backups include that record.  The first start after a
  * restore or recovery must have the same protections, or --insecure. */
 #include <holdfast/options.h>
-#include <holdfast/server.h>
+#include <holdfast/protections.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_auth.h>
 #include <holdfast/values.h>

@@ -7,14 +7,17 @@
  *     again.  So it moves its data directory aside, restarts, and joins as a new member.
  *   - The node was removed while it ran.  If it exited, it would be restarted and join again, which
  *     would undo the removal.  So it stays up without serving, until it is stopped. */
+#include "rejoin.h"
+
+#include "damage.h"
 #include "process.h"
 #include "stand_in.h"
 #include "supervisor.h"
 
 #include <holdfast/command_line.h>
+#include <holdfast/directory_advice.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
-#include <holdfast/server.h>
 
 #include <errno.h>
 #include <stdlib.h>

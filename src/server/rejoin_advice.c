@@ -4,10 +4,14 @@
  * flags for joining:
  *
  *     mv -T data/n3 data/n3.old && holdfast server --id=n3 --join=db1:9001 --replace=n3 */
+#include "rejoin_advice.h"
+
+#include "bootstrap/join.h"
 #include "process.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/command_line.h>
+#include <holdfast/directory_advice.h>
 #include <holdfast/directory_identity.h>
 #include <holdfast/limits.h>
 #include <holdfast/log.h>
@@ -15,7 +19,6 @@
 #include <holdfast/options.h>
 #include <holdfast/panic.h>
 #include <holdfast/peer.h>
-#include <holdfast/server.h>
 #include <holdfast/text.h>
 #include <holdfast/values.h>
 

@@ -3,15 +3,16 @@
  * The options are read from the same flags, environment and file as at the start, so only changes
  * in the file matter.  Options that are marked OPTION_LIVE take effect at once.  Other changed
  * options are reported as needing a restart. */
-#include "process.h"
+#include "reload.h"
 
-#include <holdfast/admission.h>
-#include <holdfast/api.h>
+#include "bootstrap/first_start.h"
+#include "process.h"
+#include "tls_files.h"
+
 #include <holdfast/blob.h>
 #include <holdfast/command_line.h>
 #include <holdfast/log.h>
 #include <holdfast/node.h>
-#include <holdfast/options.h>
 #include <holdfast/text.h>
 #include <holdfast/values.h>
 

@@ -3,11 +3,12 @@
  * At the start, this file also refuses settings that would expose the data or the clients' tokens
  * to the network.  While the node runs, a timer reloads the files when they change, and warns of
  * certificates that expire soon.  So certificates can be renewed without a restart. */
+#include "tls_files.h"
+
 #include "loop.h"
 #include "process.h"
 
 #include <holdfast/address.h>
-#include <holdfast/api.h>
 #include <holdfast/clock.h>
 #include <holdfast/limits.h>
 #include <holdfast/log.h>
@@ -167,7 +168,7 @@ void server_reload_tls(struct process *process, bool now, struct reloaded *out)
     bool clients = reload(process->client_tls, "tls-cert", now, out);
     bool peers = reload(process->peer_tls, by_key ? "cluster-key-file" : "peer-cert", now, out);
     if (clients || peers)
-        process->expiry_logged_ms = 0;
+        process->tls_watch.expiry_checked_ms = 0;
 }
 
 /* Logs if the certificate of `tls` has expired or expires soon.  *is_logged remembers such a
@@ -194,21 +195,22 @@ static void on_timer(int fd, short what, void *arg)
     (void)fd, (void)what;
     server_reload_tls(process, false, NULL);
     uint64_t now_ms = clock_monotonic_ms();
-    if (process->expiry_logged_ms == 0 || now_ms - process->expiry_logged_ms > WARN_AGAIN_MS) {
-        process->expiry_logged_ms = now_ms;
+    if (process->tls_watch.expiry_checked_ms == 0 ||
+        now_ms - process->tls_watch.expiry_checked_ms > WARN_AGAIN_MS) {
+        process->tls_watch.expiry_checked_ms = now_ms;
         warn_of_expiry(process->client_tls, "tls-cert", process->options.tls_cert,
-                       &process->client_expiry_is_logged);
+                       &process->tls_watch.client_expiry_is_logged);
         warn_of_expiry(process->peer_tls, "peer-cert", process->options.peer_cert,
-                       &process->peer_expiry_is_logged);
+                       &process->tls_watch.peer_expiry_is_logged);
     }
-    loop_event_add_ms(process->tls_timer, CHECK_MS);
+    loop_event_add_ms(process->tls_watch.timer, CHECK_MS);
 }
 
 void server_watch_tls(struct process *process)
 {
     if (process->client_tls == NULL && process->peer_tls == NULL)
         return;
-    process->tls_timer =
+    process->tls_watch.timer =
         loop_event_new(&process->loop, -1, 0, LOOP_PRIORITY_CLIENTS, on_timer, process);
-    loop_event_add_ms(process->tls_timer, 0);
+    loop_event_add_ms(process->tls_watch.timer, 0);
 }

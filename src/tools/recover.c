@@ -7,6 +7,7 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/command_line.h>
+#include <holdfast/directory_advice.h>
 #include <holdfast/directory_recover.h>
 #include <holdfast/directory_scan.h>
 #include <holdfast/err.h>
@@ -15,7 +16,6 @@
 #include <holdfast/options.h>
 #include <holdfast/panic.h>
 #include <holdfast/readonly.h>
-#include <holdfast/server.h>
 #include <holdfast/storage.h>
 #include <holdfast/text.h>
 #include <holdfast/tools.h>

@@ -13,6 +13,7 @@
 #include <holdfast/clock.h>
 #include <holdfast/command_line.h>
 #include <holdfast/data_directory.h>
+#include <holdfast/directory_advice.h>
 #include <holdfast/directory_identity.h>
 #include <holdfast/err.h>
 #include <holdfast/file_user.h>
@@ -21,6 +22,7 @@
 #include <holdfast/node_identity.h>
 #include <holdfast/options.h>
 #include <holdfast/panic.h>
+#include <holdfast/protections.h>
 #include <holdfast/raft.h>
 #include <holdfast/server.h>
 #include <holdfast/space_reserves.h>

@@ -5,6 +5,7 @@
  * node records that in the row SUPERSEDED_ROW of its log, and this command deletes the row. */
 #include <holdfast/command_line.h>
 #include <holdfast/data_directory.h>
+#include <holdfast/directory_advice.h>
 #include <holdfast/directory_identity.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
@@ -13,7 +14,6 @@
 #include <holdfast/meta_table.h>
 #include <holdfast/options.h>
 #include <holdfast/panic.h>
-#include <holdfast/server.h>
 #include <holdfast/storage.h>
 #include <holdfast/tools.h>
 

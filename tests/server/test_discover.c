@@ -1,6 +1,6 @@
 /* test_discover.c - the rules of discovery: single rounds, and thousands of random scenarios with
  * changing lookups, late or lost replies, and nodes that see different sets. */
-#include "src/server/bootstrap/discover.h"
+#include "src/server/bootstrap/discover_rules.h"
 #include "tests/support/test.h"
 
 #include <holdfast/node_identity.h>

@@ -5,9 +5,13 @@
  * the same request from the other nodes, on an event loop of its own, and writes nothing to
  * disk. */
 #include "discover.h"
+
 #include "../loop.h"
 #include "../process.h"
 #include "../supervisor.h"
+#include "discover_dns.h"
+#include "discover_rules.h"
+#include "first_start.h"
 #include "question.h"
 
 #include <holdfast/blob.h>

@@ -17,101 +17,14 @@
 #ifndef SERVER_BOOTSTRAP_DISCOVER_H
 #define SERVER_BOOTSTRAP_DISCOVER_H
 
-#include <holdfast/limits.h>
-#include <holdfast/lookup.h>
-#include <holdfast/options.h>
-#include <holdfast/values.h>
+#include <stdbool.h>
 
-enum { CONTACTS_MAX = 32 };
+struct process;
 
-/* A list of addresses (IP:port) at which nodes may be running, without duplicates.  A DNS lookup
- * returns them sorted. */
-struct contacts {
-    uint32_t n;
-    /* How many addresses were found.  This exceeds `n` if they did not all fit into `at`. */
-    uint32_t total;
-    char at[CONTACTS_MAX][ADDRESS_MAX + 1];
-};
-
-/* One DNS lookup for --discover, with its result.  If the name does not exist, the lookup still
- * succeeds, and `found` is empty. */
-struct discover_query {
-    struct discover_source source;
-    /* The DNS server as IP:port, or "" to use the servers in resolv.conf. */
-    char server[ADDRESS_MAX + 1];
-    bool good; /* True if DNS has answered.  Otherwise `why` describes the failure. */
-    struct contacts found;
-    char why[WHY_MAX];
-};
-/* Looks up the name in --discover on a separate thread.  Afterwards the event loop calls `done`
- * with a struct discover_query.  Returns NULL if the lookup cannot be started. */
-struct lookup *discover_lookup(struct event_base *base, const struct options *options,
-                               lookup_done_fn *done, void *arg);
-
-/* What kind of node has answered GET /raft/whois. */
-enum whois_kind {
-    WHOIS_NONE, /* No valid answer has come from a Holdfast node. */
-    /* A node that is still looking for a cluster.  That may be the asking node itself. */
-    WHOIS_WAITING,
-    WHOIS_MEMBER, /* A node that belongs to a cluster, and has a data directory. */
-};
-
-struct whois_reply {
-    enum whois_kind kind;
-    char contact[ADDRESS_MAX + 1];   /* The address to which the request was sent. */
-    char raft_addr[ADDRESS_MAX + 1]; /* The --raft-addr of the node that answered. */
-    /* Only for WHOIS_WAITING: a random number that identifies the answering process.  It lets a
-     * node recognize its own answer. */
-    uint64_t nonce;
-    uint64_t cluster; /* Only for WHOIS_MEMBER: the id of the node's cluster. */
-    uint32_t expect;  /* Only for WHOIS_WAITING: the node's --expect, or 0 if it has none. */
-    /* The raft addresses of a cluster's initial members.  A member reports those with which its
-     * cluster began.  A waiting node reports those with which it is ready to bootstrap, if any. */
-    struct address_list set;
-    /* Only for WHOIS_MEMBER: true if the asking node is one of the cluster's initial members, and
-     * the cluster still waits for its first start. */
-    bool vacant;
-};
-
-enum { REPLIES_MAX = 2 * CONTACTS_MAX };
-
-/* The results of one round of discovery: the addresses that DNS returned (`seen`), and the `n`
- * replies to GET /raft/whois.  The rules rely on all of these requests having been sent after the
- * previous round's decision. */
-struct round {
-    struct contacts seen;
-    uint32_t n;
-    struct whois_reply replies[REPLIES_MAX];
-};
-
-/* What a node that is looking for its cluster remembers from one round of discovery to the next. */
-struct discovery {
-    const char *raft_addr;
-    uint64_t nonce;
-    uint32_t expect; /* The value of --expect.  With 0, the node only joins an existing cluster. */
-    /* The nodes with which this node is ready to bootstrap, or an empty list.  It announces them in
-     * its whois replies. */
-    struct address_list ready;
-    /* A set that this node announced as `ready` earlier, and has withdrawn.  The other nodes of
-     * that set may still act on the old announcement. */
-    struct address_list left;
-    /* The addresses that DNS returned in the previous round, if `has_previous` is set. */
-    struct contacts before;
-    bool has_previous;
-    /* The addresses at which the nodes in `ready` and `left` were last reached.  They are asked in
-     * each round, even if DNS no longer returns them. */
-    struct contacts known;
-};
-
-enum discovery_verdict {
-    DISCOVERY_WAIT,      /* Run another round.  `why` says what is missing. */
-    DISCOVERY_BOOTSTRAP, /* Create a cluster with discovery->ready as its initial members. */
-    DISCOVERY_JOIN,      /* Join the cluster of the nodes that answered as members. */
-};
-
-/* Decides from the results of `round` what this node does next, and updates `discovery`.  If the
- * verdict is DISCOVERY_WAIT, `why` (WHY_MAX bytes) receives the reason, for the log. */
-enum discovery_verdict discovery_decide(struct discovery *discovery, const struct round *round,
-                                        char *why);
+/* Runs rounds of discovery until one of three things happens.  If the nodes agree to bootstrap,
+ * fills in process->config.  If a cluster exists, sets process->must_join and
+ * process->options.join.  If SIGTERM or SIGINT arrives, sets process->stopped_early.  On
+ * failure, returns false with a message in `why` (WHY_MAX bytes). */
+bool server_discover(struct process *process, char *why);
 
 #endif

@@ -30,13 +30,11 @@
  * If a node of a set is gone for good, the others give up that set by rule 3 when DNS returns a new
  * one.  There are two limitations.  A restarted process forgets which set it was ready for.  And
  * groups of nodes that never see a common node in DNS form separate clusters. */
-#include "discover.h"
+#include "discover_rules.h"
 
-#include <holdfast/limits.h>
 #include <holdfast/node_identity.h>
 #include <holdfast/raft.h>
 #include <holdfast/text.h>
-#include <holdfast/values.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -8,20 +8,23 @@
  *     the identity comes from the other nodes later (join.c, discover.c).
  *   - Otherwise the node creates a new cluster with its --peers.  The ids are hashes of the raft
  *     addresses, so all initial members compute the same configuration without communicating. */
+#include "first_start.h"
+
+#include "../mount_check.h"
 #include "../process.h"
+#include "../rejoin_advice.h"
+#include "join.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/clock.h>
 #include <holdfast/data_directory.h>
 #include <holdfast/directory_identity.h>
-#include <holdfast/err.h>
 #include <holdfast/limits.h>
 #include <holdfast/log.h>
 #include <holdfast/memory_limit.h>
 #include <holdfast/meta_table.h>
-#include <holdfast/node.h>
 #include <holdfast/node_identity.h>
-#include <holdfast/options.h>
+#include <holdfast/protections.h>
 #include <holdfast/raft.h>
 #include <holdfast/server.h>
 #include <holdfast/storage.h>
@@ -265,7 +268,7 @@ bool server_bootstrap(struct process *process, char *why)
     return server_first_members(&process->options, &process->config, why);
 }
 
-enum err server_identity(struct process *process, char *why)
+enum err server_find_identity(struct process *process, char *why)
 {
     bool known;
     enum err cause = ERR_BAD_REQUEST;

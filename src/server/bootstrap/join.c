@@ -9,6 +9,8 @@
  *
  * A node may crash after it was admitted and before it created its directory.  It then joins again
  * from the same raft address with a new id, and replaces the member that never started. */
+#include "join.h"
+
 #include "../process.h"
 #include "../supervisor.h"
 #include "question.h"
@@ -16,7 +18,6 @@
 #include <holdfast/blob.h>
 #include <holdfast/clock.h>
 #include <holdfast/cluster_version.h>
-#include <holdfast/directory_identity.h>
 #include <holdfast/formats.h>
 #include <holdfast/http_client.h>
 #include <holdfast/json.h>

@@ -16,9 +16,11 @@
  *     node then relays (question.h).
  *   - An answer may show that another cluster has formed at a voter's address (survivor_notice.h).
  */
+#include "locate_members.h"
+
 #include "../loop.h"
 #include "../process.h"
-#include "discover.h"
+#include "discover_dns.h"
 #include "question.h"
 #include "survivor_notice.h"
 

@@ -5,7 +5,7 @@
  * private event loop meanwhile. */
 #include "question.h"
 
-#include "../loop.h"
+#include "../tls_files.h"
 
 #include <holdfast/address.h>
 #include <holdfast/clock.h>

@@ -12,12 +12,12 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/command_line.h>
+#include <holdfast/directory_advice.h>
 #include <holdfast/directory_scan.h>
 #include <holdfast/err.h>
 #include <holdfast/meta_table.h>
 #include <holdfast/panic.h>
 #include <holdfast/readonly.h>
-#include <holdfast/server.h>
 #include <holdfast/set_aside.h>
 #include <holdfast/shortage.h>
 #include <holdfast/snapshot_info.h>

@@ -1,9 +1,9 @@
 /* doctor_space.c - reports how a running node uses its disk space, and warns before a full disk or
  * the quota makes it refuse writes. */
 #include <holdfast/client.h>
+#include <holdfast/directory_advice.h>
 #include <holdfast/member_report.h>
 #include <holdfast/panic.h>
-#include <holdfast/server.h>
 #include <holdfast/text.h>
 
 #include <stdio.h>

@@ -12,9 +12,9 @@
 #include "doctor_identity.h"
 #include "doctor_recovery.h"
 
+#include <holdfast/directory_advice.h>
 #include <holdfast/limits.h>
 #include <holdfast/node.h>
-#include <holdfast/server.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>

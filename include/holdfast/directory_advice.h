@@ -1,0 +1,51 @@
+/* directory_advice.h - builds shell commands for an operator whose node cannot use its data
+ * directory.  The server and the tools put these commands into their messages.  No command
+ * deletes data. */
+#ifndef HOLDFAST_DIRECTORY_ADVICE_H
+#define HOLDFAST_DIRECTORY_ADVICE_H
+
+#include <holdfast/limits.h>
+#include <holdfast/options.h>
+
+#include <stdbool.h>
+#include <stdio.h>
+
+/* The buffer sizes for the path of a data directory, and for that path with a suffix such as
+ * ".old2". */
+enum { DATA_PATH_MAX = OPTION_PATH_MAX + NODE_NAME_MAX + 2, ASIDE_PATH_MAX = DATA_PATH_MAX + 32 };
+
+/* Writes the path of the node's own data directory to `out`: DIR/NAME for --data-dir=DIR
+ * --id=NAME. */
+void server_data_path(const struct options *options, char *out, size_t size);
+/* Writes an unused name, such as PATH.old, to which the data directory `path` can be moved. */
+void server_aside_path(const char *path, char out[ASIDE_PATH_MAX]);
+/* Prints a space and then `word`, in quotes if a shell would need them. */
+void server_print_word(FILE *out, const char *word);
+
+enum { PEER_LIST_MAX = VOTERS_MAX * (ADDRESS_MAX + 1) };
+
+/* Writes the raft addresses of the other members to `out`, separated by commas as --join takes
+ * them.  The addresses are read from the data directory `path`, whose files may be damaged.  Writes
+ * "" if the node has no other members, and the placeholder "ADDRESS" if the files are
+ * unreadable. */
+void server_stored_peers(const char *path, char out[PEER_LIST_MAX]);
+/* Works like server_stored_peers, but always reads both the log and the state.  So the list also
+ * includes a witness (a member without data), and members that only one of the two files names. */
+void server_stored_members(const char *path, char out[PEER_LIST_MAX]);
+/* Returns a shell command that moves the data in `path` to an unused name such as PATH.old, so that
+ * a new node can start in `path`.  The caller frees the command. */
+char *server_aside_command(const char *path);
+/* Returns a shell command that moves the data directory `path` aside on another machine, where we
+ * cannot check which names are unused.  The caller frees the command. */
+char *server_remote_aside_command(const char *path);
+/* A node refuses to create an empty cluster if it finds what may be its former data nearby.  It
+ * ignores directories whose names end in this suffix. */
+#define RETIRED_SUFFIX ".retired"
+/* Returns a shell command that moves the data in `path` to a name that ends in RETIRED_SUFFIX.
+ * Afterwards a node may create an empty cluster in `path`.  The caller frees the command. */
+char *server_retire_command(const char *path);
+/* Returns the shell command `holdfast TOOL --data-dir DIR --id NAME` for the data directory `path`.
+ * The caller frees the command. */
+char *server_tool_command(const char *tool, const char *path);
+
+#endif

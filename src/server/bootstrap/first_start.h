@@ -1,0 +1,30 @@
+/* first_start.h - works out the node's identity when the process starts. */
+#ifndef SERVER_BOOTSTRAP_FIRST_START_H
+#define SERVER_BOOTSTRAP_FIRST_START_H
+
+#include <holdfast/err.h>
+#include <holdfast/node.h>
+#include <holdfast/options.h>
+
+#include <stdbool.h>
+
+struct process;
+
+/* Fills process->config from the options and the data directory.  If there is no directory yet,
+ * either bootstraps a new cluster's identity, or sets process->must_join or
+ * process->must_discover.
+ *
+ * On failure, writes a message to `why` (WHY_MAX bytes).  The error is ERR_CORRUPT if the log is
+ * damaged, ERR_NOT_FOUND if the directory's disk is not mounted, and otherwise ERR_BAD_REQUEST. */
+enum err server_find_identity(struct process *process, char *why);
+
+/* Gives the node its identity as an initial member of a new cluster, which consists of this node
+ * and process->options.peers.  On failure, returns false with a message in `why` (WHY_MAX
+ * bytes). */
+bool server_bootstrap(struct process *process, char *why);
+
+/* Copies those options to the node's `config` that can change without a restart.  It is called
+ * at the start and after each reload. */
+void server_live_settings(const struct options *options, struct node_config *config);
+
+#endif

@@ -1,0 +1,15 @@
+/* locate_members.h - searches for members that have gone silent, in case they have moved to
+ * other addresses.  Use it only on the event loop's thread. */
+#ifndef SERVER_BOOTSTRAP_LOCATE_MEMBERS_H
+#define SERVER_BOOTSTRAP_LOCATE_MEMBERS_H
+
+struct locator;
+struct process;
+
+/* Starts the timer that searches for silent members, and stores its state in process->locator. */
+void server_locator_start(struct process *process);
+
+/* Cancels the search's timer and requests, and frees `locator`, which may be NULL. */
+void server_locator_free(struct locator *locator);
+
+#endif

@@ -1,0 +1,22 @@
+/* cluster_log.h - logs how the cluster is doing, and reports to systemd whether the node can
+ * serve.  Use it only on the event loop's thread. */
+#ifndef SERVER_CLUSTER_LOG_H
+#define SERVER_CLUSTER_LOG_H
+
+#include <holdfast/peer.h>
+
+#include <stdbool.h>
+
+struct cluster_log;
+struct process;
+
+/* Creates the observer for process->node, which must exist, and starts the timer that polls the
+ * node's status. */
+struct cluster_log *cluster_log_start(struct process *process);
+/* Returns the callbacks to pass to transport_start.  They note when a peer refuses this node,
+ * and forward every event to the node. */
+struct network_events cluster_log_events(struct cluster_log *log);
+/* Frees `log`, which may be NULL.  Free the transport first, because its callbacks use `log`. */
+void cluster_log_free(struct cluster_log *log);
+
+#endif

@@ -1,0 +1,21 @@
+/* listen_check.h - checks at the start that the node can listen on its addresses. */
+#ifndef SERVER_LISTEN_CHECK_H
+#define SERVER_LISTEN_CHECK_H
+
+#include <holdfast/err.h>
+
+#include <stdbool.h>
+
+struct process;
+
+/* Blocks while one of the node's addresses does not resolve, or does not belong to this machine.
+ * Only a node that has run before with the same raft address waits.  Returns false if SIGTERM or
+ * SIGINT has ended the wait. */
+bool server_await_addresses(const struct process *process);
+
+/* Checks that all of the node's ports can be bound, and warns if other machines could not reach
+ * them.  On failure, returns the error of http_check_address with a message in `why` (WHY_MAX
+ * bytes). */
+enum err server_check_addresses(struct process *process, char *why);
+
+#endif

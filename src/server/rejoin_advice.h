@@ -1,0 +1,41 @@
+/* rejoin_advice.h - tells the operator, with a shell command in the log, how to bring this node
+ * into a cluster when the node cannot get there by itself. */
+#ifndef SERVER_REJOIN_ADVICE_H
+#define SERVER_REJOIN_ADVICE_H
+
+#include <stdbool.h>
+
+struct process;
+
+/* Returns a shell command that moves the data directory aside, and starts this node as a new
+ * member.  `join` is the value for --join, or NULL for the members that this node knows.
+ * `replace` is the value for --replace, or NULL for none.  The caller frees the command. */
+char *server_rejoin_command(const struct process *process, const char *join, const char *replace);
+
+/* Call this when the cluster refuses this node for good, for the reason `why`.  Logs how to join
+ * again, and ends the process with EXIT_STATUS_REFUSED. */
+_Noreturn void server_refused(const struct process *process, const char *why);
+
+/* Call this when the node has stopped serving ("is fenced") because a restored or recovered copy
+ * of its cluster runs at `raft_addr`.  Logs one command to join that newer cluster, and one to
+ * continue with the old cluster. */
+void server_advise_on_fence(const struct process *process, const char *raft_addr);
+
+/* Call this when the node cannot start because its files are damaged.  Logs the commands that
+ * fetch the data from the other members, or save what is left of it. */
+void server_advise_on_damage(const struct process *process);
+
+/* Call this when a node with --peers has no data directory, but seems to have had one.  Logs the
+ * command with which it joins those peers, and replaces the member that it used to be. */
+void server_advise_joining(const struct process *process);
+
+/* Call this when a new cluster waits for initial members that do not start.  Logs the command
+ * for this node to go on without them: the node at the address `first` starts alone, and the
+ * others join it.  `restored` says whether this node has data from a backup. */
+void server_advise_on_first_start(const struct process *process, const char *first, bool restored);
+
+/* Logs a warning if --peers or --join names other nodes, but this node has already created a
+ * cluster of its own and therefore ignores those flags. */
+void server_warn_if_alone(const struct process *process);
+
+#endif

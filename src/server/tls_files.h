@@ -1,0 +1,40 @@
+/* tls_files.h - loads the node's certificates and keys, and reloads them when their files
+ * change. */
+#ifndef SERVER_TLS_FILES_H
+#define SERVER_TLS_FILES_H
+
+#include <holdfast/api.h>
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct event;
+struct process;
+
+/* The state of the periodic check of the certificate files. */
+struct tls_watch {
+    struct event *timer;
+    /* When the certificates' expiry dates were last checked.  With 0, the next tick checks them. */
+    uint64_t expiry_checked_ms;
+    /* True if we have warned that the client or peer certificate expires, and it was not renewed
+     * since. */
+    bool client_expiry_is_logged, peer_expiry_is_logged;
+};
+
+/* Reads the certificates and keys into process->client_tls and process->peer_tls.  Returns false
+ * with a message in `why` (WHY_MAX bytes) if a file is unusable.  Without --insecure it also
+ * fails if the raft port or the clients' tokens would be exposed to the network. */
+bool server_open_tls(struct process *process, char *why);
+
+/* Starts a timer that reloads changed files, and warns of certificates that expire soon. */
+void server_watch_tls(struct process *process);
+
+/* Reloads the certificates and keys whose files have changed, or all of them if `now` is set.
+ * Adds the outcome to `out`, unless that is NULL. */
+void server_reload_tls(struct process *process, bool now, struct reloaded *out);
+
+/* Copies the host part of `address` (HOST:PORT) to `host`, and returns `host`.  The result is ""
+ * if the address is invalid. */
+const char *server_host_of(const char *address, char host[256]);
+
+#endif
