@@ -39,8 +39,11 @@ struct flag {
     const char *const *words; /* of choices; ends with NULL */
     unsigned groups;          /* a bit for each command, or kind of command, that takes it */
     const char *former_name;  /* still accepted; NULL: none */
-    bool is_hidden;           /* few users need it: only --help-all lists it */
-    bool needs_full_name;     /* it is too destructive to be abbreviated */
+    /* If not NULL, this row begins a section of the help with this title.  Sections are shown only
+     * for a command that takes the whole table. */
+    const char *heading;
+    bool is_hidden;       /* few users need it: only --help-all lists it */
+    bool needs_full_name; /* it is too destructive to be abbreviated */
 };
 
 flag_read_fn flag_text;     /* const char *, borrowed from argv */
@@ -68,7 +71,8 @@ const char *flags_nearest(const struct flag *flags, unsigned groups, const char 
 /* `names` are separated by spaces. */
 bool flags_list_has(const char *names, const char *name);
 void flags_set_defaults(const struct flag *flags, unsigned groups, void *out);
-/* One line each; the hidden ones only with `all`.  Returns the width of the first column. */
+/* Prints the help for the flags in `groups`, and includes hidden flags only if `all` is set.
+ * Returns the width of the column with the flags' names. */
 int flags_print(FILE *out, const struct flag *flags, unsigned groups, bool all);
 
 /* ---- whole command lines */

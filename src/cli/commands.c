@@ -11,7 +11,8 @@
 const struct client_command client_commands[] = {
     { "get", "KEY", "print the value of a key", FLAG_READ | FLAG_AT | FLAG_RAW | FLAG_PERCENT, 1, 1,
       .run = client_get },
-    { "put", "KEY VALUE|-", "set the value of a key; the value - reads standard input",
+    { "put", "KEY VALUE|-",
+      "set the value of a key; with - as the value, read it from standard input",
       FLAG_WRITE | FLAG_CONDITION | FLAG_PERCENT | FLAG_PUT, 2, 2, .run = client_put },
     { "touch", "KEY --ttl=DURATION", "restart a key's time to live, without changing the key",
       FLAG_WRITE | FLAG_CONDITION | FLAG_PERCENT | FLAG_TOUCH, 1, 1, .run = client_touch },
@@ -71,7 +72,7 @@ const struct client_command client_commands[] = {
       FLAG_READ | FLAG_REPLACE, 1, 1, .run = client_backup },
     { "export", "[PREFIX]", "write keys and values to standard output, as lines of JSON",
       FLAG_READ | FLAG_PREFIX | FLAG_PERCENT | FLAG_AT | FLAG_EXPORT, 0, 1, .run = client_export },
-    { "import", "FILE", "verify an export, then write its keys; the file - is standard input",
+    { "import", "FILE", "verify an export from a file or standard input (-), then write its keys",
       FLAG_IMPORT, 1, 1, .run = client_import },
     { "defrag", "", "return free space to the file system, one node at a time", 0, 0, 0,
       .run = client_defrag },

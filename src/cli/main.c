@@ -112,6 +112,45 @@ static int run(int argc, char **argv)
     return command != NULL ? command->run(argc, argv) : unknown_command(argv[0], argv[1]);
 }
 
+/* The sections of `holdfast help`, each with the names of its commands, separated by spaces.  The
+ * last section takes every command that no other section names. */
+static const struct {
+    const char *heading, *names;
+} help_sections[] = {
+    { "running nodes", "server demo" },
+    { "reading and writing keys", "get put touch delete list batch txn lease lock watch usage" },
+    { "the history of keys", "history revert compact" },
+    { "observing a cluster", "doctor inspect status health stats info" },
+    { "operating a cluster", "member leader upgrade reload defrag" },
+    { "security", "keygen cert role token whoami" },
+    { "backups, recovery and migration",
+      "restore recover resume etcd-import backup export import" },
+    { "other commands", "" },
+};
+
+enum { HELP_SECTIONS = sizeof help_sections / sizeof help_sections[0] };
+
+static size_t help_section_of(const char *name)
+{
+    size_t section = 0;
+    while (section < HELP_SECTIONS - 1 && !flags_list_has(help_sections[section].names, name))
+        section++;
+    return section;
+}
+
+static void print_help_section(size_t section)
+{
+    printf("\n%s:\n", help_sections[section].heading);
+    for (const struct client_command *c = client_commands; c->name != NULL; c++) {
+        if (help_section_of(c->name) == section)
+            printf("  %-11s  %s\n", c->name, c->summary);
+    }
+    for (size_t i = 0; i < COMMANDS; i++) {
+        if (help_section_of(commands[i].name) == section)
+            printf("  %-11s  %s\n", commands[i].name, commands[i].summary);
+    }
+}
+
 static int help_command(int argc, char **argv)
 {
     if (argc > 1 && argv[1][0] != '-' && strcmp(argv[1], "help") != 0) {
@@ -120,12 +159,9 @@ static int help_command(int argc, char **argv)
         char *asked[] = { argv[1], wants_all ? argv[2] : flag, NULL };
         return run(2, asked);
     }
-    puts("usage: holdfast COMMAND [FLAGS]\n\nnodes and their data:");
-    for (size_t i = 0; i < COMMANDS; i++)
-        printf("  %-11s %s\n", commands[i].name, commands[i].summary);
-    puts("\nrequests to a cluster:");
-    for (const struct client_command *c = client_commands; c->name != NULL; c++)
-        printf("  %-11s %s\n", c->name, c->summary);
+    puts("usage: holdfast COMMAND [FLAGS]");
+    for (size_t section = 0; section < HELP_SECTIONS; section++)
+        print_help_section(section);
     puts("\nTry: holdfast demo          a cluster on this machine, with commands to try\n"
          "     holdfast server        a cluster of one node on localhost:8001\n"
          "     holdfast help COMMAND  the flags of one command\n"

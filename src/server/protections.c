@@ -4,9 +4,7 @@
  * forgotten when a backup is started on another machine.  Each node therefore records in its state
  * which of these protections it requires, and backups include that record.  The first start after a
  * restore or recovery must have the same protections, or --insecure. */
-#include <holdfast/options.h>
 #include <holdfast/protections.h>
-#include <holdfast/statemachine.h>
 #include <holdfast/statemachine_auth.h>
 #include <holdfast/values.h>
 

@@ -109,6 +109,17 @@ class Commands(unittest.TestCase):
         self.assertIn("--linger", full - short)
         self.assertIn("--peers", short)
 
+    def test_long_help_texts_have_sections_and_fit_into_100_columns(self):
+        for arguments in (["help"], ["server", "--help"], ["server", "--help-all"]):
+            with self.subTest(arguments=arguments):
+                text = run(*arguments)[1]
+                self.assertLessEqual(max(len(line) for line in text.splitlines()), 100)
+                lists = [part for part in text.split("\n\n") if re.search(r"(?m)^  \S", part)]
+                for part in lists:
+                    self.assertRegex(part, r"\A\w.*:\n  \S", "each list begins with a heading")
+                    self.assertLessEqual(len(re.findall(r"(?m)^  \S", part)), 15, part)
+        self.assertRegex(run("server", "--help")[1], r"--heartbeat-interval=.*\s+\(default: 50ms\)")
+
     def test_the_manual_names_every_flag(self):
         _, out, _ = run("server", "--help-all")
         flags = [flag for flag in re.findall(r"(?m)^  --([a-z-]+)", out) if flag != "help"]

@@ -275,6 +275,9 @@ void flags_set_defaults(const struct flag *flags, unsigned groups, void *out)
 
 /* ---- help */
 
+enum { HELP_COLUMNS = 100, HELP_TEXT_MAX = 1024 };
+#define DEFAULT_PREFIX "(default: "
+
 static size_t write_flag(const struct flag *flag, char out[HELP_FLAG_MAX])
 {
     return (size_t)snprintf(out, HELP_FLAG_MAX, "--%s%s%s", flag->name,
@@ -282,10 +285,52 @@ static size_t write_flag(const struct flag *flag, char out[HELP_FLAG_MAX])
                             flag->argument != NULL ? flag->argument : "");
 }
 
+/* Prints `text` and a newline, starting at the column `indent`, where the cursor must be.  Lines
+ * are broken between words to fit into HELP_COLUMNS, and continue at the same column. */
+static void print_wrapped(FILE *out, const char *text, size_t indent)
+{
+    size_t column = indent;
+    while (*text != '\0') {
+        /* Keep "(default:" on one line with its value. */
+        size_t kept =
+            strncmp(text, DEFAULT_PREFIX, strlen(DEFAULT_PREFIX)) == 0 ? strlen(DEFAULT_PREFIX) : 0;
+        size_t size = kept + strcspn(text + kept, " ");
+        if (column > indent && column + 1 + size > HELP_COLUMNS) {
+            fprintf(out, "\n%*s", (int)indent, "");
+            column = indent;
+        } else if (column > indent) {
+            fputc(' ', out);
+            column++;
+        }
+        fwrite(text, 1, size, out);
+        column += size;
+        text += size;
+        text += strspn(text, " ");
+    }
+    fputc('\n', out);
+}
+
+/* Prints the help of one flag.  `width` is that of the column with the flags' names. */
+static void print_flag(FILE *out, const struct flag *flag, size_t width)
+{
+    char name[HELP_FLAG_MAX], help[HELP_TEXT_MAX];
+    bool has_default =
+        flag->argument != NULL && flag->fallback != NULL && flag->fallback[0] != '\0';
+    if (has_default)
+        snprintf(help, sizeof help, "%s " DEFAULT_PREFIX "%s)", flag->help, flag->fallback);
+    else
+        snprintf(help, sizeof help, "%s", flag->help);
+    write_flag(flag, name);
+    int indent = fprintf(out, "  %-*s  ", (int)width, name);
+    if (indent > 0)
+        print_wrapped(out, help, (size_t)indent);
+}
+
 int flags_print(FILE *out, const struct flag *flags, unsigned groups, bool all)
 {
     char text[HELP_FLAG_MAX];
-    size_t width = sizeof "--help" - 1, hidden = 0;
+    size_t width = sizeof "--help" - 1;
+    bool has_hidden = false, has_sections = false;
     FOR_EACH_FLAG(flag, flags, groups)
     {
         size_t size = write_flag(flag, text);
@@ -293,17 +338,18 @@ int flags_print(FILE *out, const struct flag *flags, unsigned groups, bool all)
     }
     FOR_EACH_FLAG(flag, flags, groups)
     {
-        const char *fallback = flag->argument != NULL ? flag->fallback : NULL;
-        bool shown = fallback != NULL && fallback[0] != '\0';
-        if (flag->is_hidden && !all) {
-            hidden++;
-            continue;
+        if (flag->heading != NULL && groups == 0) {
+            fprintf(out, "%s%s:\n", has_sections ? "\n" : "", flag->heading);
+            has_sections = true;
         }
-        write_flag(flag, text);
-        fprintf(out, "  %-*s  %s%s%s%s\n", (int)width, text, flag->help, shown ? " (" : "",
-                shown ? fallback : "", shown ? ")" : "");
+        if (flag->is_hidden && !all)
+            has_hidden = true;
+        else
+            print_flag(out, flag, width);
     }
-    if (hidden > 0)
+    if (has_sections)
+        fputs("\nhelp:\n", out);
+    if (has_hidden)
         fprintf(out, "  %-*s  also list the flags for tuning and testing\n", (int)width,
                 "--help-all");
     return (int)width;

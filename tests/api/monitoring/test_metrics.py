@@ -126,7 +126,7 @@ class Metrics(unittest.TestCase):
             reload("request-bytes = 1KiB\n", "request-bytes")
             node.put("large", bytes(500000))
             self.assertEqual(node.get("long").status, 429)
-            reload("history-age = 1s\n", "request-bytes,history-age")
+            reload("history-age = 1s\n", "history-age,request-bytes")
             self.assertEqual(node.get("long").status, 200)
             self.assertEqual(value("http_rate_limited_total"), 1)
             self.assertEqual(value('http_errors_total{error="overloaded"}'), 1)
