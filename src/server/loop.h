@@ -34,8 +34,8 @@ struct loop {
     bool woken;
     /* When `timer` fires, by clock_monotonic_ms, or UINT64_MAX if it is not armed. */
     uint64_t armed_ms;
-    /* True if `timer` is armed to end this loop iteration in time, and not for the node's
-     * deadline. */
+    /* True if `timer` is armed as the one-millisecond fallback for `iteration_end`, and false if it
+     * is armed for the node's deadline. */
     bool bounds_iteration;
 };
 

@@ -1,6 +1,7 @@
-/* discover_rules.h - the decision that ends each round of --discover, and the facts that it is
- * based on.  discover.h has an example of the rounds.  The decision does no I/O, so tests can
- * simulate many nodes. */
+/* discover_rules.h - decides whether a node with --discover bootstraps a cluster, joins one, or
+ * keeps waiting.  The node decides after each round, in which it has looked up the other nodes in
+ * DNS and asked each for its state (discover.h).  The decision does no I/O, so tests can simulate
+ * many nodes. */
 #ifndef SERVER_BOOTSTRAP_DISCOVER_RULES_H
 #define SERVER_BOOTSTRAP_DISCOVER_RULES_H
 

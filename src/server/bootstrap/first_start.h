@@ -1,4 +1,5 @@
-/* first_start.h - works out the node's identity when the process starts. */
+/* first_start.h - works out which node of which cluster this process is: from the data directory
+ * if there is one, and otherwise from the options. */
 #ifndef SERVER_BOOTSTRAP_FIRST_START_H
 #define SERVER_BOOTSTRAP_FIRST_START_H
 
