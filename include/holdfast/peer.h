@@ -1,8 +1,13 @@
-/* peer.h - how nodes reach each other: frames to a peer, frames from a peer.
+/* peer.h - the network between the nodes of a cluster.
  *
- * A table of functions with two implementations: connections, and a memory twin for tests and the
- * simulator.  Frames may be lost or repeated silently; Raft is built for it.  Loop thread only.
- * Frames queued during one loop iteration leave together, in order. */
+ * A node sends frames, which are encoded messages (frame.h), through struct network.  It receives
+ * frames through the callbacks in struct network_events.  Frames that are queued for a peer during
+ * one iteration of the event loop leave together and in order, as one body: an envelope that names
+ * sender and receiver (envelope.h), followed by the frames.
+ *
+ * Frames may be lost or repeated without notice, which Raft tolerates.  struct network has two
+ * implementations: the TCP transport declared below, and an in-memory network for tests and the
+ * simulator.  Call all functions on the event loop's thread. */
 #ifndef HOLDFAST_PEER_H
 #define HOLDFAST_PEER_H
 
@@ -12,46 +17,61 @@
 #include <holdfast/node_identity.h>
 #include <holdfast/raft.h>
 
-/* Each lane is a connection of its own, so that small frames never queue behind large ones. */
+/* A node has two connections to each peer, called lanes, so that small messages never wait behind
+ * large ones. */
 enum lane {
-    LANE_CONTROL, /* votes, heartbeats, reads, replies */
-    LANE_BULK,    /* entries, forwarded writes */
+    LANE_CONTROL, /* Carries votes, heartbeats, reads and their replies. */
+    LANE_BULK,    /* Carries log entries and forwarded writes. */
     LANES
 };
 
 struct network;
 
-/* Why this node cannot connect to a peer. */
+/* Describes why this node's last attempt to connect to a peer failed. */
 struct link_failure {
-    /* "resolve", "connect", "tls", "response", "protocol", "refused" (by the peer) or "rejected"
-     * (by this node); NULL: no failure */
+    /* The stage that failed: "resolve", "connect", "tls", "response", "protocol", "refused" (the
+     * peer refused this node) or "rejected" (this node refused the peer).  It is NULL if nothing
+     * has failed. */
     const char *step;
     char why[256];
-    bool calls_back; /* the link works nevertheless, on a connection that the peer has opened */
+    /* True if messages reach the peer nevertheless, over a connection that the peer has opened to
+     * this node. */
+    bool calls_back;
 };
 
 struct link_status {
-    uint64_t backlog_bytes; /* on the bulk lane: queued for the peer, and not yet in the kernel */
-    bool receiving;         /* a part of a body has arrived from the peer within the last second */
-    uint64_t blocked_ms;    /* how long large messages have failed to arrive; 0: they arrive */
-    bool narrow;            /* all messages reach the peer, but only in small packets */
-    const struct link_failure *failure; /* or NULL; valid until the loop continues */
+    /* The bytes queued for the peer on the bulk connection that have not been passed to the kernel
+     * yet. */
+    uint64_t backlog_bytes;
+    /* True if a large message from the peer is arriving: an incomplete part of it was read within
+     * the last second. */
+    bool receiving;
+    /* For how long large messages have failed to reach the peer, or 0 if they arrive. */
+    uint64_t blocked_ms;
+    /* True if the network drops large packets to the peer, so that this node sends all messages in
+     * small TCP segments. */
+    bool narrow;
+    /* Why this node cannot connect to the peer, or NULL if it can.  The pointer is valid until
+     * control returns to the event loop. */
+    const struct link_failure *failure;
 };
 
 struct network_ops {
-    /* Queues one encoded frame (takes the reference).  A full queue drops its oldest frame.
-     * An `urgent` frame does not linger. */
+    /* Queues one encoded frame for the peer `to`, and takes over the caller's reference to `frame`.
+     * If the queue is full, its oldest frame is dropped.  An `urgent` frame is never delayed for
+     * batching (see `linger`). */
     void (*send)(struct network *, raft_id to, enum lane, bool urgent, struct blob *frame);
-    /* Sends what is queued now instead of at the end of the loop iteration. */
+    /* Sends the queued frames now, instead of at the end of the event loop's iteration. */
     void (*flush)(struct network *);
-    /* From now on a few frames on this peer's bulk lane may be delayed this long for batching. 0:
-     * send immediately, including frames already waiting. */
+    /* Allows small amounts of data on the bulk connection to this peer to wait up to `ms`, so that
+     * they are sent in batches.  0 turns the delay off, and sends the waiting frames now. */
     void (*linger)(struct network *, raft_id to, uint32_t ms);
-    /* Adds a peer, or changes its address (host:port, copied). */
+    /* Adds a peer, or changes its address.  `address` has the form host:port, and is copied. */
     void (*set_peer)(struct network *, raft_id id, const char *address);
-    /* Drops its queued frames.  An unknown id is fine. */
+    /* Removes a peer, and drops the frames queued for it.  Does nothing if the id is unknown. */
     void (*forget_peer)(struct network *, raft_id id);
-    /* Fills in what it knows; `out` is zeroed.  NULL if frames arrive whole and never queue. */
+    /* Describes the connections to a peer in `out`, which the caller must have zeroed.  This
+     * pointer is NULL in a network that has no connections or queues to report on. */
     void (*status)(struct network *, raft_id id, struct link_status *out);
 };
 
@@ -59,46 +79,58 @@ struct network {
     const struct network_ops *ops;
 };
 
-/* A node's verdict on a body. */
+/* The node's answer to the network when the network delivers a peer's messages (on_body). */
 enum verdict {
     VERDICT_ACCEPTED,
-    VERDICT_LATER,   /* ignored for now; the sender will try again */
-    VERDICT_REFUSED, /* the sender gets `why`, in its on_refused */
+    VERDICT_LATER, /* The node has ignored the messages for now.  The sender will try again. */
+    /* The node does not accept this sender.  The reason is passed to the sender's on_refused
+     * callback. */
+    VERDICT_REFUSED,
 };
 
-/* What a node presents to a second process that runs on a copy of its data directory. */
+/* If two processes run on copies of one data directory, they compare these facts to decide which of
+ * them must stop (src/peer/claim.h). */
 struct standing {
-    unsigned char key[DIRECTORY_KEY_SIZE]; /* the data directory's secret */
+    /* The secret stored in the data directory.  A signature with it proves that the signer has a
+     * copy of the directory. */
+    unsigned char key[DIRECTORY_KEY_SIZE];
     raft_term term;
     raft_index commit;
-    bool has_had_leader; /* at some time since this process started */
+    /* True if the node has known a leader at any time since this process started. */
+    bool has_had_leader;
 };
 
-/* The network's calls to its node, all on the loop thread. */
+/* The callbacks from the network to its node.  All of them run on the event loop's thread. */
 struct network_events {
-    /* A body of `frames` from `envelope->from`; the envelope is well-formed, nothing else has
-     * been checked.  `body` keeps the frames alive: take a reference to keep slices of it.
-     * When refusing, write a message to `why` (REFUSAL_MAX bytes). */
+    /* Delivers the encoded `frames` that the peer `envelope->from` has sent.  Only the envelope's
+     * format has been checked.  `frames` points into `body`, so take a reference to `body` to keep
+     * any part of them.  Before returning VERDICT_REFUSED, write the reason to `why`, which has
+     * REFUSAL_MAX bytes. */
     enum verdict (*on_body)(void *arg, const struct envelope *envelope, struct blob *body,
                             struct slice frames, char *why);
-    /* The connection to this peer failed, or frames were dropped; frames sent may or may not have
-     * arrived. */
+    /* Reports that the connection to `peer` failed, or that its queue overflowed.  Frames sent
+     * earlier may or may not have arrived. */
     void (*on_unreachable)(void *arg, raft_id peer, enum lane lane);
-    /* This frame, queued for this peer, certainly never left. May be NULL. */
+    /* Returns a frame that was queued for `peer` but certainly never sent, so the node may safely
+     * send it elsewhere.  This callback may be NULL. */
     void (*on_unsent)(void *arg, raft_id peer, struct slice frame);
-    /* The peer refused this node and says why.  Frames queued for it count as unsent. */
+    /* Reports that `peer` refused this node's connection, for the reason `why`.  The frames queued
+     * for the peer then go to on_unsent. */
     void (*on_refused)(void *arg, raft_id peer, const char *why);
-    /* Fills in the node's standing, or returns false if its key is not durable yet. */
+    /* Fills in the facts by which this process is ranked against a copy of itself.  Returns false
+     * if the data directory's secret key is not on disk yet. */
     bool (*get_standing)(void *arg, struct standing *out);
-    /* `peer` has delivered proof that another process runs on a copy of this node's data directory,
-     * and outranks this one (src/peer/claim.h).  The node must not take part any more. */
+    /* Reports that another process runs on a copy of this node's data directory, and has the better
+     * right to continue (src/peer/claim.h).  `peer` is the member that delivered the proof.  The
+     * node must stop taking part in the cluster. */
     void (*on_outranked)(void *arg, raft_id peer);
     void *arg;
 };
 
 enum { REFUSAL_MAX = 1024 };
-/* The first words of refusals: the sender has another data directory than the log records; or
- * another process runs with the same one. */
+/* A refusal's text begins with one of these words if the refused node must recognize the reason.
+ * "replaced" means that its data directory is not the one that the cluster's configuration records.
+ * "duplicate" means that another process runs on a copy of its data directory. */
 #define REFUSAL_REPLACED "replaced"
 #define REFUSAL_DUPLICATE "duplicate"
 
@@ -107,40 +139,51 @@ struct network_stats {
     uint64_t frames_dropped, connection_failures, refused_in, refused_out;
 };
 
-/* ---- connections */
+/* ---- The transport, which implements struct network with TCP connections */
 
-#define RAFT_ADDR_HEADER "Holdfast-Raft-Addr" /* the sender's own */
-#define TICKET_HEADER "Holdfast-Ticket" /* proves that the receiver has asked for this request */
+/* This HTTP header holds the address at which the sender of the request can be reached. */
+#define RAFT_ADDR_HEADER "Holdfast-Raft-Addr"
+/* A node that cannot connect to a peer asks the peer to connect instead, and gives it a random
+ * number, the ticket.  The peer presents the ticket in this HTTP header. */
+#define TICKET_HEADER "Holdfast-Ticket"
 
 struct event_base;
 struct tls;
 struct http_request;
 
 struct transport_config {
-    const char *listen; /* host:port to listen on; NULL: raft_addr */
+    /* The host:port to listen on.  If it is NULL, the transport listens on its advertised address,
+     * `raft_addr`. */
+    const char *listen;
     uint64_t cluster;
     raft_id self;
     unsigned char incarnation[INCARNATION_SIZE];
-    uint32_t connect_timeout_ms;  /* for TCP, to each address of a peer */
-    uint32_t response_timeout_ms; /* closes a connection that makes no progress for this long */
-    uint32_t connections_max;     /* from other nodes to this one; 0: 256 */
-    struct tls *tls;              /* of all connections; NULL: they are plain.  Borrowed */
+    /* The limit for a TCP connect.  It applies to each IP address of a peer separately. */
+    uint32_t connect_timeout_ms;
+    uint32_t response_timeout_ms; /* A connection that makes no progress for this long is closed. */
+    uint32_t connections_max; /* The most incoming connections.  0 selects the default of 256. */
+    /* The TLS settings for all connections, or NULL for plain TCP.  The caller keeps ownership. */
+    struct tls *tls;
 };
 
 struct transport;
 
-/* `raft_addr` (host:port) is where peers reach this node.  ERR_IO with details in `message`
- * (HTTP_MESSAGE_MAX of http.h) when the address does not parse or is taken. */
+/* Creates a transport and binds its listening socket.  `raft_addr` is the host:port at which peers
+ * reach this node.  Returns ERR_IO if the address is malformed or in use, and writes the reason to
+ * `message`, which has HTTP_MESSAGE_MAX bytes (http.h). */
 MUST_CHECK enum err transport_new(struct event_base *base, const struct transport_config *config,
                                   const char *raft_addr, struct transport **out, char *message);
 struct network *transport_network(struct transport *transport);
-/* Starts accepting and delivering bodies, and sending queued frames. */
+/* Starts accepting connections and sending queued frames.  Incoming messages go to the callbacks in
+ * `events`, which is copied. */
 void transport_start(struct transport *transport, const struct network_events *events);
-/* Requests that are not for the peer links go to this handler (http.h), which answers them; NULL:
- * they are refused with 404.  Set to NULL only when none is unanswered. */
+/* Sets the handler for HTTP requests on the raft port whose path is not /raft/control or
+ * /raft/bulk.  The handler must answer each request (http.h).  Without a handler, such requests get
+ * status 404.  Set the handler back to NULL only after it has answered all its requests. */
 void transport_set_handler(struct transport *transport,
                            void (*handler)(void *arg, struct http_request *request), void *arg);
-/* The port listened on: the kernel's choice if port 0 was asked for. */
+/* Returns the port that the transport listens on.  If port 0 was requested, this is the port that
+ * the kernel chose. */
 uint16_t transport_port(const struct transport *transport);
 void transport_stats(const struct transport *transport, struct network_stats *out);
 void transport_free(struct transport *transport);

@@ -1,22 +1,25 @@
-/* raft.h - one Raft server as a pure state machine.
+/* raft.h - the Raft core: one Raft server as a pure state machine.
  *
- * The caller feeds events; each returns what must be written, sent and applied.  The core does
- * no I/O, reads no clock, allocates nothing, and never sees a payload: it keeps only the term of
- * each entry.  What an event points at is borrowed for the call; an update owns nothing and is
- * overwritten whole by the next step.
+ * The caller passes one event at a time to raft_step, and gets back an update, which says what the
+ * caller must write, send and apply.  The core does no I/O, reads no clock and allocates nothing.
+ * It never sees the payload of an entry, and keeps only each entry's term.  The memory that an
+ * event points to is borrowed for the call.  An update owns no memory, and the next call overwrites
+ * all of it.  Only one thread at a time may use a struct raft.
  *
- * Source: Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm (Extended
- * Version)", "the paper"; Ongaro, "Consensus: Bridging Theory and Practice", "the thesis".  B
- * numbers are known bugs of other implementations, listed in docs/internals/TESTING.md.  A struct
- * raft belongs to one thread at a time.
- *
- * Example: the leader of three servers, in term 2, with 4 entries.  The caller is "the driver".
+ * Disk writes are asynchronous.  The core gives each write a sequence number, its ticket, and each
+ * outgoing message names the ticket that must be durable before the message is sent.  For example,
+ * the leader of three servers has 4 entries:
  *
  *     event                          update
- *     RAFT_PROPOSE, 1 entry          save entry 5 as write (ticket) 9; send appends now;
+ *     RAFT_PROPOSE, 1 entry          save entry 5 with ticket 9; send appends now;
  *                                    send itself "match 5" once ticket 9 is durable
  *     RAFT_RECV, its own "match 5"   nothing: one of three is no majority
- *     RAFT_RECV, server 2 "match 5"  RAFT_COMMITTED, commit 5: apply entry 5 */
+ *     RAFT_RECV, server 2 "match 5"  RAFT_COMMITTED, commit 5: apply entry 5
+ *
+ * "The paper", with its sections (§) and figures, is Ongaro and Ousterhout, "In Search of an
+ * Understandable Consensus Algorithm (Extended Version)".  "The thesis" is Ongaro, "Consensus:
+ * Bridging Theory and Practice".  docs/internals/RAFT.md says where each of their rules is
+ * implemented. */
 #ifndef HOLDFAST_RAFT_H
 #define HOLDFAST_RAFT_H
 
@@ -24,77 +27,104 @@
 #include <stddef.h>
 #include <stdint.h>
 
-typedef uint64_t raft_id;          /* 0: none */
-typedef uint64_t raft_incarnation; /* random id of a data directory; 0: unknown */
-typedef uint64_t raft_term;        /* 0: before the first election */
-typedef uint64_t raft_index;       /* 0: before the first entry */
-typedef uint64_t raft_msec;        /* the caller's monotonic clock, milliseconds */
-typedef uint64_t raft_ticket;      /* names one durable write, in order of issue; 0: none */
+typedef uint64_t raft_id; /* Identifies a server.  The id 0 means no server. */
+/* The random id of a server's data directory, or 0 if unknown.  A server that loses its disk comes
+ * back with a different incarnation. */
+typedef uint64_t raft_incarnation;
+typedef uint64_t raft_term;  /* The term is 0 before the first election. */
+typedef uint64_t raft_index; /* The first log entry has index 1. */
+/* A time or duration in milliseconds.  Times are read from the caller's monotonic clock. */
+typedef uint64_t raft_msec;
+/* The sequence number of a disk write that the core has requested.  Tickets count up from 1, and 0
+ * means no write. */
+typedef uint64_t raft_ticket;
 
 enum {
-    RAFT_MEMBERS_MAX = 16,  /* equals MEMBERS_MAX of limits.h */
-    RAFT_BATCH_MAX = 1024,  /* entries in one event or one message */
-    RAFT_RUNS_MAX = 4096,   /* terms that the term index can hold; beyond, it forgets the oldest */
-    RAFT_READS_MAX = 256,   /* read rounds awaiting a leadership check; beyond: RAFT_BUSY */
-    RAFT_INFLIGHT_MAX = 64, /* appends in flight to one follower */
+    RAFT_MEMBERS_MAX = 16, /* This limit must equal MEMBERS_MAX in limits.h. */
+    RAFT_BATCH_MAX = 1024, /* The most entries in one event or one message. */
+    /* The most distinct terms that the core remembers for its log.  Beyond that, the core treats
+     * the entries of the oldest term as compacted. */
+    RAFT_RUNS_MAX = 4096,
+    /* The most reads that may wait for a majority to confirm the leader.  Further reads get
+     * RAFT_BUSY. */
+    RAFT_READS_MAX = 256,
+    RAFT_INFLIGHT_MAX = 64, /* The most unacknowledged appends to one follower. */
+    /* The most messages that one call of raft_step can produce. */
     RAFT_OUTBOX_MAX = 4 * RAFT_MEMBERS_MAX + 4,
-    RAFT_VOTERS_MAX = 7,           /* equals VOTERS_MAX of limits.h */
-    RAFT_MARK_SAVE_MS = 60 * 1000, /* a witness stores the commit index no more often */
-    RAFT_CONFIGS_MAX = 64,         /* the newest configurations kept after the latest committed one.
-                                    * Only the last in a log can still be erased, because each was
-                                    * appended after the previous one was committed */
+    RAFT_VOTERS_MAX = 7, /* This limit must equal VOTERS_MAX in limits.h. */
+    /* A witness (a voter that stores no log) saves the commit index from heartbeats at most once in
+     * this interval. */
+    RAFT_MARK_SAVE_MS = 60 * 1000,
+    /* The most configurations that the core keeps after the latest one known to be committed.
+     * Older ones can be dropped: a leader appends a configuration only after the previous one is
+     * committed, so a log truncation can erase only the newest. */
+    RAFT_CONFIGS_MAX = 64,
 };
 
-/* The end of a log. */
+/* The index and term of a log entry, usually of the last entry in a log. */
 struct raft_position {
     raft_index index;
     raft_term term;
 };
 
-/* The log that ends at `a` is less "up-to-date", §5.4.1. */
+/* Returns true if a log that ends at `a` is less "up-to-date" than a log that ends at `b` (paper
+ * §5.4.1). */
 static inline bool raft_is_before(struct raft_position a, struct raft_position b)
 {
     return a.term < b.term || (a.term == b.term && a.index < b.index);
 }
 
-/* Every way a step can end.  There is no "out of memory" and no "I/O error".  In the three failing
- * cases nothing has changed, and only the update's status fields are filled in. */
+/* The result of raft_step.  With any result other than RAFT_OK the server's state is unchanged, and
+ * the update asks for no action. */
 enum raft_status {
     RAFT_OK,
-    RAFT_NOT_LEADER, /* propose, read, transfer, change: this server does not lead (or is handing
-                      * over) */
-    RAFT_BUSY,       /* a bound is reached; the same event may succeed later */
-    RAFT_INVALID,    /* an event that no correct driver or peer sends; a message is ignored */
+    /* The event needs a leader, and this server is not the leader.  Proposals and configuration
+     * changes also get this result during a leadership transfer. */
+    RAFT_NOT_LEADER,
+    RAFT_BUSY,    /* A limit is reached.  The same event may succeed later. */
+    RAFT_INVALID, /* No correct caller or peer produces this event, so it was ignored. */
 };
 
 enum raft_role { RAFT_FOLLOWER, RAFT_PRECANDIDATE, RAFT_CANDIDATE, RAFT_LEADER };
 
-/* A configuration (§6).  A joint one, "C_old,new", needs majorities of the old and of the new
- * voters for every decision.  It contains the new configuration (the members that are not leaving,
- * voters as in `voter`), so any leader can finish the change. */
+/* A cluster configuration (paper §6).  A joint configuration, "C_old,new", needs a majority of the
+ * old voters and a majority of the new voters for every decision.  It contains the whole new
+ * configuration (the members that are not `leaving`), so any leader can finish the change. */
 struct raft_members {
     uint32_t n;
     bool joint;
-    bool bootstrapping; /* the first members of a cluster with an empty log: each decision needs all
-                           of them.  The first entry records their incarnations */
-    uint16_t version;   /* the cluster version (cluster_version.h); the core only ensures that it
-                           never falls */
+    /* True for the initial members of a new cluster.  While the log is empty, an election needs the
+     * votes of all of them, not just a majority.  The first log entry then records the id of each
+     * member's data directory. */
+    bool bootstrapping;
+    /* The cluster version, which selects the features that members may use (cluster_version.h).
+     * The core only ensures that the version never decreases. */
+    uint16_t version;
     struct raft_member {
         raft_id id;
-        bool voter;     /* (joint: in the new configuration.)  false: a learner, which gets the log
-                           but does not vote */
-        bool old_voter; /* joint only: votes in the old configuration */
-        bool leaving;   /* joint only: not a member of the new configuration */
-        bool witness;   /* it gets marks instead of the log, and never leads */
-        raft_incarnation incarnation; /* a voter's replies count only from this data directory; 0:
-                                       * from any.  An id never gets a second one */
+        /* False for a learner, which receives the log but does not vote.  In a joint configuration
+         * this flag describes the new configuration. */
+        bool voter;
+        /* In a joint configuration, true if the member votes in the old configuration. */
+        bool old_voter;
+        /* In a joint configuration, true if the member is absent from the new configuration. */
+        bool leaving;
+        /* A witness stores no log and never leads.  It only remembers the index and term of the
+         * last entry that it has acknowledged (docs/internals/WITNESS.md). */
+        bool witness;
+        /* The id of the member's data directory.  Replies that come from another directory are
+         * ignored, so a member that lost its disk does not count.  0 accepts any directory.  Once
+         * set, the value never changes. */
+        raft_incarnation incarnation;
     } at[RAFT_MEMBERS_MAX];
 };
 
-/* Each side of a configuration needs a voter with data, and has at most one voting witness. */
+/* Returns true if the voters include at least one server that stores the log, and at most one
+ * witness (a server that does not).  In a joint configuration, this must hold for the old voters
+ * too. */
 static inline bool raft_witnesses_are_valid(const struct raft_members *m)
 {
-    uint32_t next[2] = { 0 }, old[2] = { 0 }; /* [witness] */
+    uint32_t next[2] = { 0 }, old[2] = { 0 }; /* Index 1 counts witnesses, index 0 the others. */
     for (uint32_t i = 0; i < m->n; i++) {
         next[m->at[i].witness] += m->at[i].voter;
         old[m->at[i].witness] += m->at[i].old_voter;
@@ -103,54 +133,80 @@ static inline bool raft_witnesses_are_valid(const struct raft_members *m)
 }
 
 enum raft_kind {
-    RAFT_NOOP,    /* the empty entry with which a leader begins its term, §8 */
-    RAFT_DATA,    /* the state machine's */
-    RAFT_MEMBERS, /* a configuration; a server uses the latest in its log, committed or not, §6 */
+    RAFT_NOOP, /* The empty entry with which a leader begins its term (paper §8). */
+    RAFT_DATA, /* A command for the state machine. */
+    /* A cluster configuration.  A server uses the latest one in its log, committed or not (paper
+     * §6). */
+    RAFT_MEMBERS,
 };
 
-/* An entry as the core sees it: without payload, unless it is a configuration. */
+/* A log entry as the core sees it.  The core needs no payload, except that of a configuration. */
 struct raft_entry {
     raft_term term;
     enum raft_kind kind;
-    const struct raft_members *members; /* RAFT_MEMBERS; else NULL */
+    /* The configuration if `kind` is RAFT_MEMBERS, and NULL otherwise. */
+    const struct raft_members *members;
 };
 
 enum raft_msg_type {
-    RAFT_VOTE, /* RequestVote, also PreVote (thesis 9.6) */
+    RAFT_VOTE, /* The RequestVote RPC, also used for PreVote (thesis 9.6). */
     RAFT_VOTE_REPLY,
-    RAFT_APPEND, /* AppendEntries that carries or probes for entries */
+    /* The AppendEntries RPC.  Without entries, it only tests whether the follower's log matches. */
+    RAFT_APPEND,
     RAFT_APPEND_REPLY,
-    RAFT_HEARTBEAT,       /* asserts leadership; carries the commit index and a read round */
-    RAFT_HEARTBEAT_REPLY, /* claims nothing about the log */
-    RAFT_TIMEOUT_NOW,     /* leadership transfer, thesis 3.10 */
-    RAFT_SNAPSHOT,        /* the follower's next entry is no longer in the leader's log (§7).  The
-                             follower's driver fetches a snapshot; an append reply follows once it
-                             matches */
-    RAFT_MARK, /* to a witness, in place of all entries up to one; an append reply follows */
+    /* Asserts leadership, and carries the commit index.  Unlike in the paper, a heartbeat is not an
+     * empty append. */
+    RAFT_HEARTBEAT,
+    RAFT_HEARTBEAT_REPLY, /* Confirms the leader, but says nothing about the follower's log. */
+    /* Asks the receiver to start an election now, to transfer leadership (thesis 3.10). */
+    RAFT_TIMEOUT_NOW,
+    /* Tells a follower that the entries it needs are compacted, so it must fetch a snapshot (paper
+     * §7).  The message contains no snapshot data.  The follower sends an append reply once it has
+     * caught up. */
+    RAFT_SNAPSHOT,
+    /* Replaces RAFT_APPEND for a witness, which stores no log.  The witness stores only the index
+     * and term of one entry (its mark), and acknowledges the log up to there with an append
+     * reply. */
+    RAFT_MARK,
     RAFT_MSG_TYPES
 };
 
-/* A message is a value: fixed size, copied freely, owning nothing. */
+/* A message between servers.  It contains no pointers, so it can be copied freely. */
 struct raft_msg {
     enum raft_msg_type type;
-    raft_id from, to; /* to == from: a message to itself; return it by RAFT_RECV once
-                         `after` is durable */
+    /* A server also sends messages to itself, to learn when its own writes are durable.  The caller
+     * feeds such a message back as RAFT_RECV once the write `after` is durable. */
+    raft_id from, to;
     raft_term term;
-    raft_incarnation incarnation; /* of `from`; the driver knows it from the envelope */
-    raft_ticket after; /* hold until this write is durable; 0: send now.  Not on the wire */
+    /* The id of the sender's data directory.  On receipt, the caller copies it from the envelope
+     * (envelope.h). */
+    raft_incarnation incarnation;
+    /* The caller must hold the message until the disk write with this number is durable.  0 means
+     * send now.  This field is not transmitted. */
+    raft_ticket after;
     union {
-        struct { /* pre: asks without raising terms; term is then the term it would campaign in */
+        /* With `pre` set, this is a pre-vote, which changes no server's term.  The message's `term`
+         * is then the term in which the sender would campaign. */
+        struct {
             raft_index last;
             raft_term last_term;
-            bool pre, transfer; /* transfer: disregard the lease on the leader, thesis 4.2.3 */
+            /* `transfer` means that the leader asked for this election.  The receiver may then vote
+             * even though it has recently heard from that leader (thesis 4.2.3). */
+            bool pre, transfer;
         } vote;
         struct {
-            bool pre, granted; /* a granted pre-vote echoes the requested term; a refusal carries
-                                * the voter's */
-            raft_incarnation candidate; /* the incarnation that asked */
-            bool witness;               /* the voter is one; the first entry records that */
+            /* The reply to a pre-vote has the requested term if it is granted, and the voter's own
+             * term if it is refused. */
+            bool pre, granted;
+            /* The id of the candidate's data directory, copied from the request. */
+            raft_incarnation candidate;
+            /* True if the voter is a witness, which stores no log.  A new cluster's first leader
+             * records this flag in the first configuration. */
+            bool witness;
         } vote_reply;
-        struct { /* entries prev+1 .. prev+n; the driver fetches and may split them */
+        /* Names the entries prev+1 .. prev+n.  The caller reads them from the log, and may split
+         * them over several messages. */
+        struct {
             raft_index prev;
             raft_term prev_term;
             raft_index commit;
@@ -158,83 +214,132 @@ struct raft_msg {
         } append;
         struct {
             bool ok;
-            raft_index match;        /* ok: the log matches up to here, durably.
-                                        else: prev of the append that was refused */
-            raft_index conflict;     /* refused: the leader should try prev <= this (§5.3) */
-            raft_term conflict_term; /* the follower's term at `conflict`; 0: none */
+            /* If `ok`, the follower's log is durable and matches the leader's up to this index.
+             * Otherwise this is the `prev` of the refused append. */
+            raft_index match;
+            /* After a refusal, the logs can agree at most up to this index, so the leader retries
+             * from there (paper §5.3). */
+            raft_index conflict;
+            /* The term of the follower's entry at `conflict`, or 0 if the follower has no such
+             * entry. */
+            raft_term conflict_term;
         } append_reply;
-        struct { /* a follower commits up to `commit` if its entry there has commit_term
-                    (Log Matching, §5.3: the logs are then identical up to it) */
+        /* The follower commits up to `commit` only if its own entry there has the term
+         * `commit_term`.  By Log Matching (paper §5.3), the two logs are then identical up to that
+         * entry. */
+        struct {
             raft_index commit;
             raft_term commit_term;
-            uint64_t round;     /* never reused while the leader runs */
-            uint64_t pong;      /* the follower's newest ping; 0: none */
-            uint32_t behind_ms; /* `commit` covers all that was committed this long before that ping
-                                   was sent */
-            bool fewer_copies, bypassed; /* see raft_update */
+            /* A sequence number that the reply echoes.  The leader's process never reuses one for a
+             * later round of heartbeats. */
+            uint64_t round;
+            /* Echoes the newest `ping` from this follower's heartbeat replies, or is 0.  The
+             * follower uses the echo to measure how stale its data is. */
+            uint64_t pong;
+            /* `commit` covers every entry that was committed at least this long before the follower
+             * sent the ping that `pong` echoes. */
+            uint32_t behind_ms;
+            /* The follower reports these flags in struct raft_update, which explains them. */
+            bool fewer_copies, bypassed;
         } heartbeat;
         struct {
             uint64_t round;
-            uint64_t ping;       /* echoed in the leader's next heartbeat */
-            uint32_t promise_ms; /* the follower votes for no other server for this long after the
-                                  * heartbeat, except in a leadership transfer (thesis 6.4.1) */
+            uint64_t ping; /* A number that the leader's next heartbeat echoes as `pong`. */
+            /* The follower promises not to vote for another server for this long after it received
+             * the heartbeat, except in a leadership transfer.  The leader's lease rests on these
+             * promises (thesis 6.4.1). */
+            uint32_t promise_ms;
         } heartbeat_reply;
-        struct { /* the leader's log begins after this entry */
+        /* Names the last entry that the leader has compacted.  The leader's log begins after that
+         * entry. */
+        struct {
             raft_index base;
             raft_term base_term;
         } snapshot;
         struct {
-            raft_index index; /* of an entry of `term` */
+            /* The entry that the witness must acknowledge.  Its term is the message's `term`. */
+            raft_index index;
         } mark;
     };
 };
 
 enum raft_event_type {
-    RAFT_TICK,        /* time has passed, nothing else */
-    RAFT_RECV,        /* a message has arrived, perhaps with entries */
-    RAFT_PROPOSE,     /* a client's entries; the leader puts its term on them */
-    RAFT_READ,        /* a linearizable read (or many that share it), thesis 6.4 */
-    RAFT_TRANSFER,    /* hand leadership over; `to` 0: to the most advanced voter */
-    RAFT_UNREACHABLE, /* messages to this peer may be lost: probe it again.  Ignored (RAFT_OK) if
-                       * the peer is not a member, as is RAFT_SENT */
-    RAFT_SENT,        /* only a part of the last append to a peer was sent (it was too large) */
-    RAFT_DISK,        /* the disk stalls (no leading, no campaigning) or has recovered */
-    RAFT_CHANGE,      /* change the configuration (§6; thesis 4.3): one at a time.  RAFT_BUSY:
-                       * another is under way, or nothing of this term is committed yet (B29).
-                       * RAFT_INVALID: no voter, too many (old and new ones together), an id twice,
-                       * or nothing would change.  The core fills in the incarnations from the
-                       * members' replies; RAFT_BUSY: a future voter has not replied yet.  A learner
-                       * that has not replied gets the one that is given, if none is recorded */
-    RAFT_COMPACTED,   /* the log up to `last` <= commit is being dropped; from now on the core does
-                       * not ask for it.  RAFT_INVALID: not committed; already dropped: RAFT_OK */
-    RAFT_INSTALLED,   /* a verified, durable snapshot shall replace state and log.  RAFT_INVALID: it
-                       * holds nothing new (last <= commit), or this server leads; drop it */
-    RAFT_LATENCY,     /* new measurements; they stretch the timeouts, also those that are running */
+    RAFT_TICK,    /* Time has passed, so the core checks its timers. */
+    RAFT_RECV,    /* A message has arrived, with its entries if it is an append. */
+    RAFT_PROPOSE, /* Appends new entries to the leader's log, in the current term. */
+    /* Asks for the index at which a linearizable read may be served (ReadIndex, thesis 6.4).  Many
+     * client reads may share one event. */
+    RAFT_READ,
+    /* Transfers leadership to the voter `to`.  If `to` is 0, the core picks the voter with the
+     * longest log. */
+    RAFT_TRANSFER,
+    /* Messages to a peer may have been lost, so the leader must find out again how far that peer's
+     * log reaches.  For a peer that is not a member, this event and RAFT_SENT do nothing and return
+     * RAFT_OK. */
+    RAFT_UNREACHABLE,
+    /* The last append to a peer was too large, and the caller sent only its first entries. */
+    RAFT_SENT,
+    /* The local disk has stalled, or has recovered.  While the disk is stalled, this server neither
+     * leads nor campaigns. */
+    RAFT_DISK,
+    /* Changes the configuration (paper §6, thesis 4.3).
+     *
+     * The result is RAFT_BUSY if another change is under way, if no entry of this term is committed
+     * yet (known bug B29 in docs/internals/TESTING.md), or if a future voter has not replied to
+     * this leader yet.  The result is RAFT_INVALID if there is no voter, an id occurs twice, old
+     * and new members together are too many, or nothing would change.
+     *
+     * The core fills in each member's incarnation (the id of its data directory) from the member's
+     * replies.  The caller's value is used only for a learner that has not replied and has no
+     * recorded incarnation. */
+    RAFT_CHANGE,
+    /* The caller is about to delete the log up to `last`, so the core must not ask for those
+     * entries any more.  The result is RAFT_INVALID if `last` is not committed, and RAFT_OK if it
+     * is compacted already. */
+    RAFT_COMPACTED,
+    /* The caller has a verified, durable snapshot, and wants to replace its state and log with it.
+     * The result is RAFT_INVALID if the snapshot has nothing new (last <= commit) or this server is
+     * the leader.  The caller must then discard the snapshot. */
+    RAFT_INSTALLED,
+    /* Reports newly measured latencies.  The core lengthens its timeouts to fit them, including
+     * timeouts that are already running. */
+    RAFT_LATENCY,
     RAFT_EVENT_TYPES
 };
 
-/* What a majority of the voters needs. */
+/* Measured latencies, from which the core derives its timeouts.  The first two are times within
+ * which a majority of the voters stays, so one slow member does not raise them. */
 struct raft_latency {
-    uint32_t round_trip_ms; /* from this server */
-    uint32_t write_ms;      /* to make a write durable, or what one has taken so far */
-    uint32_t pause_ms;      /* how long the leader (for a leader: any member) may wait for a page */
+    uint32_t round_trip_ms; /* The network round trip from this server to a voter. */
+    /* The time that a voter needs to make a write durable.  An unfinished write counts with the
+     * time that it has taken so far. */
+    uint32_t write_ms;
+    /* How long the leader may fall silent because it waits for its disk to read a page.  On the
+     * leader, this is the longest such time of any member. */
+    uint32_t pause_ms;
 };
 
 struct raft_event {
     enum raft_event_type type;
-    raft_msec now;          /* never less than in the event before */
-    uint16_t first_version; /* if this event bootstraps the cluster: its version, at least */
+    raft_msec now; /* The current time.  It must not be earlier than that of the previous event. */
+    /* If this event makes the server the first leader of a new cluster, the first configuration
+     * gets at least this cluster version. */
+    uint16_t first_version;
     union {
         struct {
             const struct raft_msg *msg;
-            const struct raft_entry *entries; /* append: msg->append.n of them */
+            /* For an append, this array has msg->append.n entries. */
+            const struct raft_entry *entries;
         } recv;
         struct {
-            const enum raft_kind *kinds; /* 1 to RAFT_BATCH_MAX RAFT_DATA, or one RAFT_NOOP */
+            /* Either 1 to RAFT_BATCH_MAX times RAFT_DATA, or a single RAFT_NOOP. */
+            const enum raft_kind *kinds;
             uint32_t n;
         } propose;
         struct {
-            uint64_t tag; /* comes back in update.reads */
+            /* Any number that identifies the read.  The result in raft_update.reads has the same
+             * tag. */
+            uint64_t tag;
         } read;
         struct {
             raft_id to;
@@ -244,224 +349,312 @@ struct raft_event {
         } unreachable;
         struct {
             raft_id peer;
-            raft_index last; /* the last entry that was sent; the rest is asked for again */
+            /* The last entry that was sent.  The core sends the remaining entries in a later
+             * append. */
+            raft_index last;
         } sent;
         struct {
             bool stalled;
         } disk;
         struct {
-            /* The configuration that is wanted, not joint.  If the voters differ the core goes
-             * through a joint one by itself; if only learners differ, one entry does. */
+            /* The desired configuration, which must not be joint.  If the voters change, the core
+             * first appends a joint configuration.  If only learners change, it appends a single
+             * entry. */
             const struct raft_members *members;
         } change;
         struct {
             raft_index last;
         } compacted;
         struct {
-            raft_index last; /* the last entry that it covers */
+            raft_index last; /* The last log entry that the snapshot includes. */
             raft_term last_term;
-            const struct raft_members *members; /* the configuration as of `last` */
+            /* The configuration that was in use at the entry `last`. */
+            const struct raft_members *members;
         } installed;
         struct raft_latency latency;
     };
 };
 
-enum {                             /* raft_update.what: what this step changed */
-       RAFT_SAVE_VOTE = 1 << 0,    /* store term and vote */
-       RAFT_SAVE_ENTRIES = 1 << 1, /* erase the log from save.first on, then store entries */
-       RAFT_SAVE_NOOP = 1 << 2,    /* with SAVE_ENTRIES: the only entry is an empty one of `term` */
-       RAFT_COMMITTED = 1 << 3,    /* `commit` has grown: apply up to it.  Not with SAVE_BASE: the
-                                    * snapshot covers those entries */
-       RAFT_NEW_ROLE = 1 << 4,     /* role, leader or term differs from before */
-       RAFT_SAVE_MEMBERS = 1 << 5, /* with SAVE_ENTRIES: the only entry is a configuration of
-                                      `term`, raft_members(): from a RAFT_CHANGE, or C_new in the
-                                      step that commits the joint one */
-       RAFT_SAVE_BASE = 1 << 6,    /* RAFT_INSTALLED: the log begins after save.base now: erase all
-                                    * entries up to it, and if !save.keep all after it, too.  Has a
-                                    * ticket; the snapshot itself is durable already */
-       RAFT_NEW_MEMBERS = 1 << 7,  /* the configuration in use has changed: raft_members() */
-       RAFT_CONTRADICTED = 1 << 9, /* a leader's log differs from what is committed here:
-                                    * update.contradiction.  One of the two has lost what it stored.
-                                    * The message was ignored */
-       RAFT_SAVE_MARK = 1 << 10,   /* on a witness: store raft_last_position() */
-       RAFT_FETCH = 1 << 8, /* this server needs a snapshot: fetch one from `leader`.  Repeated
-                             * on each RAFT_SNAPSHOT while it is needed */
+/* The bits of raft_update.what.  Each bit reports a change, or asks the caller for an action. */
+enum {
+    RAFT_SAVE_VOTE = 1 << 0, /* Store the update's `term` and `vote`. */
+    /* Erase the log from index `save.first` on, then store the new entries there. */
+    RAFT_SAVE_ENTRIES = 1 << 1,
+    /* Accompanies RAFT_SAVE_ENTRIES if the core made the entry itself: store one no-op entry of
+     * the current term. */
+    RAFT_SAVE_NOOP = 1 << 2,
+    /* The commit index has grown, so apply the entries up to `commit`.  This bit is not set
+     * together with RAFT_SAVE_BASE, because the snapshot already includes those entries. */
+    RAFT_COMMITTED = 1 << 3,
+    RAFT_NEW_ROLE = 1 << 4, /* The role, the leader or the term has changed. */
+    /* Accompanies RAFT_SAVE_ENTRIES if the core made a configuration entry: store raft_members()
+     * as one entry of the current term.  This happens on RAFT_CHANGE, and again when the joint
+     * configuration is committed and C_new follows. */
+    RAFT_SAVE_MEMBERS = 1 << 5,
+    /* The core has accepted a snapshot (RAFT_INSTALLED).  Erase the log up to and including
+     * `save.base`.  Unless `save.keep` is set, erase the later entries too.  The update's ticket
+     * covers only this change of the log, since the snapshot is durable already. */
+    RAFT_SAVE_BASE = 1 << 6,
+    /* The configuration in use has changed.  raft_members() returns the new one. */
+    RAFT_NEW_MEMBERS = 1 << 7,
+    /* A leader's message contradicts an entry that is committed on this server, so one of the
+     * two servers has lost data.  The message was ignored, and `contradiction` has the
+     * details. */
+    RAFT_CONTRADICTED = 1 << 9,
+    /* This server is a witness, which has no log: store raft_last_position() in place of
+     * entries. */
+    RAFT_SAVE_MARK = 1 << 10,
+    /* This server needs a snapshot, so fetch one from `leader`.  The bit is set again for each
+     * RAFT_SNAPSHOT message until the server has caught up. */
+    RAFT_FETCH = 1 << 8,
 };
 
 struct raft_update {
-    /* status fields, valid after every step */
+    /* The fields up to `deadline` describe the server's state, and are valid whatever raft_step
+     * returns. */
     raft_term term;
-    raft_id vote, leader; /* 0: none, or unknown */
+    /* `vote` is 0 if the server has not voted in this term.  `leader` is 0 if the leader is
+     * unknown. */
+    raft_id vote, leader;
     enum raft_role role;
     raft_index commit;
-    /* On a follower, as of the last heartbeat: */
-    bool fewer_copies;  /* a witness stands in for a voter with data */
-    bool bypassed;      /* for this one, so it may be unable to take over */
-    raft_msec deadline; /* RAFT_TICK is due no later than this */
+    /* True if the leader commits entries with the help of a witness (a voter without a log), so
+     * that new entries are on fewer disks than usual.  A follower learns this from heartbeats. */
+    bool fewer_copies;
+    /* True if the leader commits entries with a witness in place of this follower.  The follower
+     * may lack those entries, and so be unable to win an election. */
+    bool bypassed;
+    raft_msec deadline; /* The caller must deliver RAFT_TICK no later than this time. */
 
-    /* what this step asks for */
+    /* The actions that the caller must take, as bits such as RAFT_SAVE_VOTE. */
     uint32_t what;
-    raft_ticket ticket; /* of this step's write; 0: there is nothing to save.  Vote and entries of
-                           one step are one transaction */
+    /* The sequence number of the disk write that this update asks for, or 0 if there is nothing to
+     * save.  The caller must store the vote and the entries of one update in one transaction. */
+    raft_ticket ticket;
     struct {
         raft_index first;
-        uint32_t skip, n; /* store the event's entries[skip .. skip+n) as first .. first+n-1 */
-        raft_index base;  /* SAVE_BASE */
+        /* Store the event's entries[skip .. skip+n) at the log indices first .. first+n-1.  For
+         * RAFT_PROPOSE these are all the entries, and they get the current term. */
+        uint32_t skip, n;
+        raft_index base; /* With RAFT_SAVE_BASE, the last entry that the snapshot includes. */
         raft_term base_term;
-        bool keep; /* SAVE_BASE: the entries after base stay (the log matches there, §7) */
-    } save;        /* for PROPOSE: skip 0, all of them, with term `term` */
+        /* With RAFT_SAVE_BASE, true if the entries after `base` stay, because the log matches the
+         * snapshot at `base` (paper §7). */
+        bool keep;
+    } save;
     struct {
         raft_id leader;
-        raft_index index; /* committed here with a different term than the leader's */
-        bool committed;   /* there, too */
+        /* The entry at this index is committed on this server, but has another term in the leader's
+         * log. */
+        raft_index index;
+        bool committed; /* True if the leader's entry at `index` is committed too. */
     } contradiction;
     uint32_t n_msgs, n_reads;
     struct raft_msg msgs[RAFT_OUTBOX_MAX];
     struct raft_read {
         uint64_t tag;
-        raft_index index; /* ok: serve once this is applied */
-        bool ok;          /* false: leadership was lost; nothing may be served */
+        raft_index index; /* If `ok`, serve the read once the entry at this index is applied. */
+        bool ok; /* False if the server lost its leadership.  The read must then not be served. */
     } reads[RAFT_READS_MAX];
 };
 
-/* What a server must remember across a crash.  `runs` is borrowed for raft_init. */
+/* The state that a server has recovered from its disk, for raft_init.  The arrays are borrowed for
+ * that call. */
 struct raft_boot {
     raft_term term;
     raft_id vote;
-    raft_index base_index; /* the log begins after this */
+    raft_index base_index; /* The last compacted entry, or 0.  The log begins after it. */
     raft_term base_term;
-    raft_index last_index; /* base_index if the log is empty */
-    raft_index commit;     /* known committed and durable here: the applied index; >=
-                            * base_index */
-    bool stateless;        /* the state is lost, and with it `members`.  Until RAFT_INSTALLED the
-                            * server ignores all messages and never campaigns */
-    struct raft_position mark; /* of a witness, whose log is empty */
-    raft_msec promised_ms;     /* the longest promise that may have been made before the restart */
-    struct raft_members members;  /* as of `commit` (or base); this server need not be among them */
-    const struct raft_config_at { /* the configurations after it in the log, in order */
+    raft_index last_index; /* Equals `base_index` if the log is empty. */
+    /* The index up to which the stored state has applied the log, which is therefore committed.  It
+     * must be at least `base_index`. */
+    raft_index commit;
+    /* True if the server has lost its applied state, and so does not know the members.  The server
+     * then ignores all messages and never campaigns, until it installs a snapshot
+     * (RAFT_INSTALLED). */
+    bool stateless;
+    /* On a witness, which has no log, the last position that it stored for RAFT_SAVE_MARK. */
+    struct raft_position mark;
+    /* Before the restart, the server may have promised a leader not to vote for others for up to
+     * this long.  It waits that long before it votes again. */
+    raft_msec promised_ms;
+    /* The configuration that was in use at `commit`, or at `base_index`.  This server need not be a
+     * member of it. */
+    struct raft_members members;
+    /* The configuration entries in the log that are newer than `members`, oldest first. */
+    const struct raft_config_at {
         raft_index index;
         struct raft_members members;
     } *configs;
-    uint32_t n_configs;     /* the newest RAFT_CONFIGS_MAX are enough */
-    const struct raft_run { /* entries first .. (next run's first - 1) have this term */
+    uint32_t n_configs; /* The caller may pass only the newest RAFT_CONFIGS_MAX configurations. */
+    /* The terms of the log's entries, in order.  Each run says that the entries from `first` up to
+     * the start of the next run have this term. */
+    const struct raft_run {
         raft_index first;
         raft_term term;
     } *runs;
-    uint32_t n_runs; /* 0 if the log is empty */
+    uint32_t n_runs; /* There are no runs if the log is empty. */
 };
 
 struct raft_config {
     raft_id self;
-    raft_incarnation incarnation; /* 0 only in tests where, as in the paper, no disk is lost */
-    raft_msec election_min_ms, election_max_ms; /* randomised for each wait; bounds inclusive.
-                                                 * RAFT_LATENCY may lengthen the wait */
+    /* The random id of this server's data directory.  It may be 0 only in tests in which, as in the
+     * paper, no server loses its disk. */
+    raft_incarnation incarnation;
+    /* Each election timeout is drawn at random from this range, bounds included.  High latencies
+     * (RAFT_LATENCY) can lengthen it. */
+    raft_msec election_min_ms, election_max_ms;
     raft_msec heartbeat_ms;
-    uint32_t batch_entries; /* maximum entries in one append, <= RAFT_BATCH_MAX */
-    uint32_t max_inflight;  /* appends in flight to one follower, <= RAFT_INFLIGHT_MAX */
+    uint32_t batch_entries; /* The most entries in one append, up to RAFT_BATCH_MAX. */
+    /* The most unacknowledged appends to one follower, up to RAFT_INFLIGHT_MAX. */
+    uint32_t max_inflight;
     bool witness;
-    bool pre_vote, check_quorum; /* both on in the product; off only in tests */
-    uint64_t seed;               /* of the election timeouts; any number */
-    /* Called for events that tests and logs record; or NULL.  `what` is one of enum raft_trace,
-     * which says what v holds. */
+    /* These enable PreVote (thesis 9.6), and make a leader step down if no majority answers (thesis
+     * 6.2).  Only tests turn them off. */
+    bool pre_vote, check_quorum;
+    uint64_t seed; /* Any number.  It seeds the random election timeouts. */
+    /* An optional callback that reports the core's decisions, for logs and tests.  `what` is a
+     * value of enum raft_trace, which also says what `v` holds. */
     void (*trace)(void *arg, uint32_t what, const uint64_t v[4]);
     void *trace_arg;
 };
 
+/* The kinds of event that raft_config.trace reports.  Each comment lists the values in the
+ * callback's array `v`, in order. */
 enum raft_trace {
-    RAFT_TRACE_ROLE,           /* role, term, last index, votes */
-    RAFT_TRACE_TERM,           /* old term, new term, cause: message type + 1 or 0 */
-    RAFT_TRACE_VOTE,           /* candidate, term, granted, pre */
-    RAFT_TRACE_APPEND_REFUSED, /* from, prev, prev term, conflict */
-    RAFT_TRACE_TRUNCATE,       /* first erased, old last, term */
-    RAFT_TRACE_COMMIT,         /* old commit, new commit, term */
-    RAFT_TRACE_STEP_DOWN,      /* cause: enum raft_step_down_cause, term */
-    RAFT_TRACE_IGNORED,        /* message type, from, its term, own term */
-    RAFT_TRACE_PROBE,          /* peer, match, next: this follower is probed from now on */
-    RAFT_TRACE_TRANSFER,       /* to, 1 begun / 2 sent / 3 given up */
-    RAFT_TRACE_TERMS_DROPPED,  /* new base: more terms than RAFT_RUNS_MAX */
-    RAFT_TRACE_MEMBERS,        /* index, members, voters, 1 joint: in use from now on */
-    RAFT_TRACE_SNAPSHOT,       /* peer, base: this follower is sent no entries, it needs a
-                                * snapshot */
-    RAFT_TRACE_COMPACTED,      /* old base, new base */
-    RAFT_TRACE_INSTALLED,      /* last, term, 1 if the suffix was kept */
+    /* The role has changed: v = { new role, term, last log index, number of votes }. */
+    RAFT_TRACE_ROLE,
+    /* The term has risen: v = { old term, new term, cause }.  The cause is 1 + the type of the
+     * received message, or 0 if the event was not a message. */
+    RAFT_TRACE_TERM,
+    /* A vote request was answered: v = { candidate, term, 1 if granted, 1 if a pre-vote }. */
+    RAFT_TRACE_VOTE,
+    /* An append was refused: v = { sender, its prev index, its prev term, index to retry from }. */
+    RAFT_TRACE_APPEND_REFUSED,
+    /* Conflicting entries were erased: v = { first erased index, previous last index, term }. */
+    RAFT_TRACE_TRUNCATE,
+    RAFT_TRACE_COMMIT, /* The commit index has risen: v = { old index, new index, term }. */
+    /* The leader has stepped down: v = { enum raft_step_down_cause, term }. */
+    RAFT_TRACE_STEP_DOWN,
+    /* A message was ignored: v = { message type, sender, its term, this server's term }. */
+    RAFT_TRACE_IGNORED,
+    /* The leader starts to search for the point where a follower's log matches: v = { follower,
+     * match index, next index }. */
+    RAFT_TRACE_PROBE,
+    /* A leadership transfer has progressed: v = { target, stage }.  The stage is 1 when the
+     * transfer begins, 2 when TimeoutNow is sent, and 3 when the transfer is aborted. */
+    RAFT_TRACE_TRANSFER,
+    /* The log has more than RAFT_RUNS_MAX terms, so the core has forgotten the oldest: v = { last
+     * forgotten index }. */
+    RAFT_TRACE_TERMS_DROPPED,
+    /* Another configuration is in use: v = { its log index, number of members, number of voters, 1
+     * if joint }. */
+    RAFT_TRACE_MEMBERS,
+    /* A follower needs a snapshot: v = { follower, the leader's last compacted index }. */
+    RAFT_TRACE_SNAPSHOT,
+    /* The log was compacted: v = { previous last compacted index, new last compacted index }. */
+    RAFT_TRACE_COMPACTED,
+    /* A snapshot was installed: v = { its last index, its last term, 1 if later entries were kept
+     * }. */
+    RAFT_TRACE_INSTALLED,
     RAFT_TRACES
 };
 
 enum raft_step_down_cause {
-    RAFT_STEP_DOWN_TERM,    /* a higher term was seen */
-    RAFT_STEP_DOWN_QUORUM,  /* no majority answered for an election timeout */
-    RAFT_STEP_DOWN_DISK,    /* the local disk stalls */
-    RAFT_STEP_DOWN_REMOVED, /* the configuration without this server is committed, §6 */
+    RAFT_STEP_DOWN_TERM,   /* The leader saw a higher term. */
+    RAFT_STEP_DOWN_QUORUM, /* No majority answered for an election timeout. */
+    RAFT_STEP_DOWN_DISK,   /* The leader's own disk has stalled. */
+    /* A configuration in which the leader is not a voter was committed (paper §6). */
+    RAFT_STEP_DOWN_REMOVED,
 };
 
-const char *raft_role_name(enum raft_role role);         /* "follower", ... */
-const char *raft_msg_type_name(enum raft_msg_type type); /* "vote", ... */
+/* These functions return static names for logs and test scripts, such as "follower" or
+ * "vote-reply". */
+const char *raft_role_name(enum raft_role role);
+const char *raft_msg_type_name(enum raft_msg_type type);
 const char *raft_trace_name(uint32_t what);
 
-struct raft; /* complete in src/raft/raft_state.h, for src/raft and the tests only */
+/* This type is opaque.  Only src/raft and its tests see the definition, in
+ * src/raft/raft_state.h. */
+struct raft;
 
-size_t raft_size(void); /* bytes that the caller provides for a struct raft, aligned as by malloc */
+/* Returns how many bytes the caller must allocate for a struct raft, aligned as by malloc. */
+size_t raft_size(void);
 
-/* Starts as a follower (§5.2).  A configuration or boot record that contradicts itself is a
- * programmer's error (ASSERT).  The first RAFT_TICK is due immediately: its update holds the next
- * deadline. */
+/* Starts the server as a follower (paper §5.2).  Asserts that `config` and `boot` are consistent.
+ * The caller must deliver a RAFT_TICK right away, to learn the first deadline from its update. */
 void raft_init(struct raft *r, const struct raft_config *config, const struct raft_boot *boot,
                raft_msec now);
 
+/* Handles one event, and overwrites `update` with the server's new state and the actions that the
+ * caller must take. */
 enum raft_status raft_step(struct raft *r, const struct raft_event *event,
                            struct raft_update *update);
 
-/* A follower's state, on the leader, for status and metrics. */
+/* What the leader knows about one member's log, for status reports and metrics. */
 struct raft_progress {
     raft_id id;
     bool voter, witness;
-    bool probing;  /* not yet known where the logs agree */
-    bool snapshot; /* its next entry is compacted: it waits for a snapshot */
+    bool probing; /* True while the leader searches for the point where the two logs match. */
+    /* True if the member waits for a snapshot, because the entries that it needs are compacted. */
+    bool snapshot;
     raft_index match, next;
-    raft_msec last_contact; /* 0: never in this term */
+    /* When the member last replied, or 0 if it has not replied in this term. */
+    raft_msec last_contact;
 };
 
-/* The configuration in use, the entry that it came from (0: the boot record's; of a snapshot its
- * last), and whether that entry is committed.  `index` and `committed` may be NULL. */
+/* Returns the configuration in use.  Sets `*index` to the log index of its entry, and `*committed`
+ * to whether that entry is committed.  Either pointer may be NULL.  The index is 0 for
+ * raft_boot.members, and the snapshot's last index for a configuration from a snapshot. */
 const struct raft_members *raft_members(const struct raft *r, raft_index *index, bool *committed);
 
-/* The members' progress in the order of the configuration; zeroes where this server does not lead.
- * Returns how many of `out` (RAFT_MEMBERS_MAX elements) it filled. */
+/* Fills in one element of `out` for each member, in the order of the configuration, and returns
+ * their number.  `out` must have RAFT_MEMBERS_MAX elements.  If this server is not the leader, only
+ * `id`, `voter` and `witness` are set, and the rest is zero. */
 uint32_t raft_progress(const struct raft *r, struct raft_progress *out);
 
-/* On a leader: when a majority (in a joint configuration, one of each) had last answered.  The
- * leader's own answer, if it is a voter, counts as given at `now`.  0: not the leader, or no
- * majority has answered yet. */
+/* Returns the latest time since which a majority of the voters has answered this leader.  A joint
+ * configuration needs both majorities.  If the leader is a voter, it counts as having answered at
+ * `now`.  Returns 0 if this server is not the leader, or no majority has answered yet. */
 raft_msec raft_quorum_contact(const struct raft *r, raft_msec now);
 
-/* On a leader: until this time no other can be elected, so its committed state may be read without
- * a round of heartbeats (thesis 6.4.1); 0: it has no lease.  Valid until the next step. */
+/* Returns when the leader's lease ends, or 0 if this server has no lease.  Until that time no other
+ * leader can be elected, so reads need no round of heartbeats (thesis 6.4.1).  The result is valid
+ * until the next raft_step. */
 raft_msec raft_lease(const struct raft *r);
 
-/* `*commit` covers everything that was committed before the returned time; 0: not known.  The time
- * is when this server sent a ping that was answered since, never when a message arrived: a message
- * may have waited while the process was paused. */
+/* Tells how stale this server's knowledge is: `*commit` is set to an index that covers every entry
+ * committed before the returned time.  Returns 0 if no such time is known.
+ *
+ * The time is derived from when this server sent a message that was later answered.  Arrival times
+ * are never used, because a message may have waited in a socket while the process was paused. */
 raft_msec raft_freshness(const struct raft *r, raft_msec now, raft_index *commit);
 
-/* How long to wait for an answer that needs only the network, and for one that needs disks too:
- * election_max_ms, or more by the last RAFT_LATENCY. */
+/* These functions return how long to wait for a peer's answer.  Use the first if the answer needs
+ * only a network round trip, and the second if it also needs a disk write.  Both return
+ * election_max_ms, or more if the measured latencies are high. */
 raft_msec raft_network_timeout(const struct raft *r);
 raft_msec raft_commit_timeout(const struct raft *r);
 
-/* The smallest bound on the values of enough voters for a decision.  `values` has one element for
- * each of raft_members(). */
+/* Returns the smallest number N such that a majority of the voters has a value of at most N.  For
+ * example, three voters with the values 5, 20 and 900 give 20.  `values` has one element for each
+ * member of raft_members(), in that order. */
 uint64_t raft_majority_bound(const struct raft *r, const uint64_t *values);
 
-raft_id raft_transfer_target(const struct raft *r); /* 0: no transfer is under way */
+/* Returns the server to which leadership is being transferred, or 0 if there is no transfer. */
+raft_id raft_transfer_target(const struct raft *r);
 
-/* On a leader: the last no-op or configuration that it has appended. */
+/* Returns the index of the last no-op or configuration entry that this leader has appended. */
 raft_index raft_last_noop(const struct raft *r);
 
-struct raft_position raft_last_position(const struct raft *r); /* on a witness: its mark */
+/* Returns the index and term of the last log entry.  A witness has no log, and returns the highest
+ * position that a leader has reported to it. */
+struct raft_position raft_last_position(const struct raft *r);
 raft_index raft_last_index(const struct raft *r);
 raft_index raft_first_index(const struct raft *r);
 
-/* The term of the entry at `index`; 0 if the term index does not hold it. */
+/* Returns the term of the entry at `index`, or 0 if that entry is compacted or beyond the end of
+ * the log.  The term of the last compacted entry is still known. */
 raft_term raft_term_at(const struct raft *r, raft_index index);
 
 #endif

@@ -43,9 +43,9 @@ struct claim claim_parse(struct slice text)
     return hex_decode(text, bytes, sizeof bytes) ? claim_decode(bytes) : (struct claim){ 0 };
 }
 
-/* The first 8 bytes of the SHA-256 of the key and the fields before the signature.  Receipts
- * (src/node/membership/lost_writes.c) are signed with the same key, but have another length, so
- * neither can pass for the other. */
+/* Returns the first 8 bytes of the SHA-256 of the key and the claim's other fields.  The same key
+ * also signs the receipts in src/node/membership/lost_writes.c.  Their signed bytes have a
+ * different length, so a receipt's signature cannot be passed off as a claim's. */
 static uint64_t signature_of(const struct claim *claim, const unsigned char key[DIRECTORY_KEY_SIZE])
 {
     unsigned char bytes[CLAIM_SIZE], digest[SHA256_DIGEST_LENGTH];
@@ -66,7 +66,8 @@ void claim_sign(struct claim *claim, const unsigned char key[DIRECTORY_KEY_SIZE]
 bool claim_proves_copy(const struct claim *claim, const unsigned char key[DIRECTORY_KEY_SIZE],
                        uint64_t own)
 {
-    /* A peer can make a process sign a claim against its own number, and send that claim back. */
+    /* A faulty peer can make this process sign a claim that names this process as its own rival,
+     * and then send that claim back.  Such a claim proves nothing. */
     bool is_reflected = claim->process == own;
     return claim->rival == own && !is_reflected && claim->signature == signature_of(claim, key);
 }

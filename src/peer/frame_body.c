@@ -1,5 +1,8 @@
-/* frame_body.c - packs queued frames behind an envelope into one body, and checks a received
- * body's envelope before the node gets its frames. */
+/* frame_body.c - builds and receives bodies, the units in which nodes exchange messages.  A body is
+ * an envelope that names sender and receiver, followed by frames (encoded messages).
+ *
+ * For sending, this file packs as many queued frames as fit into one body.  On receipt, it checks
+ * the envelope and passes the frames to the node. */
 #include "frame_body.h"
 
 #include <holdfast/clock.h>
@@ -17,7 +20,9 @@
 
 enum {
     LOG_INTERVAL_MS = 10 * 1000,
-    /* A peer handles only whole bodies, so on a slow link a large one delays its first frames. */
+    /* A body (a batch of messages) grows to at most this size, unless a single message is larger.
+     * The receiver handles only complete bodies, so on a slow link a large body delays its first
+     * messages. */
     BODY_BYTES = 1024 * 1024,
 };
 
@@ -40,7 +45,7 @@ bool log_due(uint64_t *last_ms)
     return true;
 }
 
-/* ---- writing */
+/* ---- Sending */
 
 size_t body_size(const struct frame_queue *queue, uint32_t *n_frames)
 {
@@ -80,7 +85,7 @@ void body_write(struct endpoint *endpoint, raft_id to, struct frame_queue *queue
     endpoint->stats.bytes_out += evbuffer_get_length(out) - before;
 }
 
-/* ---- receiving */
+/* ---- Receiving */
 
 void endpoint_describe_process(const struct endpoint *endpoint, struct process_headers *out)
 {

@@ -1,6 +1,10 @@
-/* frame_body.h - bodies between nodes, and what all connections to and from peers share.
+/* frame_body.h - what incoming and outgoing peer connections share: the constants of the protocol,
+ * this node's endpoint, and the functions that write and deliver bodies.
  *
- * A body is an envelope and frames (docs/internals/PROTOCOL.md). */
+ * A connection begins with a greeting, which is an HTTP request to upgrade the connection.  After
+ * that it is a stream, on which one node sends bodies, each prefixed with its length.  A body is an
+ * envelope that names sender and receiver, followed by frames (encoded messages).  The other node
+ * sends back only short answers (enum answer).  docs/internals/PROTOCOL.md has the details. */
 #ifndef PEER_FRAME_BODY_H
 #define PEER_FRAME_BODY_H
 
@@ -18,55 +22,83 @@
 #include <event2/buffer.h>
 #include <event2/event.h>
 
-#define STREAM_PROTOCOL "holdfast" /* in the Upgrade header of greetings */
-#define PROCESS_HEADER "Holdfast-Process" /* tells apart processes that have one identity */
-#define CLAIM_HEADER "Holdfast-Claim" /* the sender's claim against a copy of itself (claim.h) */
-#define RIVAL_HEADER "Holdfast-Rival" /* the claim of a copy of the receiver, passed on */
+/* The value of the Upgrade header in the HTTP request that opens a peer connection. */
+#define STREAM_PROTOCOL "holdfast"
+/* This header holds a random number that the sending process drew at its start.  The number tells
+ * apart two processes that run as the same member. */
+#define PROCESS_HEADER "Holdfast-Process"
+/* If two processes run on copies of one data directory, they exchange signed claims to decide which
+ * one stops (claim.h).  CLAIM_HEADER holds the sender's own claim.  RIVAL_HEADER relays the claim
+ * of a process that runs on a copy of the receiver's directory. */
+#define CLAIM_HEADER "Holdfast-Claim"
+#define RIVAL_HEADER "Holdfast-Rival"
 
-/* The code of the error 503 for a greeting that must wait for the incumbent (incumbent.h). */
+/* The error code in a 503 response which says that another process with the sender's id may still
+ * be connected, so the sender must wait (incumbent.h). */
 #define CONTESTED_CODE "contested"
 
-/* The bytes that the receiver of a stream sends. */
+/* Messages flow in only one direction on a peer connection.  The receiving node sends back only
+ * these answers, each of which begins with one of these bytes. */
 enum answer {
+    /* Shows the sender that the receiver is alive and reading. */
     ANSWER_PROGRESS,
-    ANSWER_RENEW, /* its certificates or keys have changed since it called back */
-    ANSWER_CALL,  /* plus a lane, and followed by a ticket: it asks for a call back */
-    ANSWER_PADDING = ANSWER_CALL + LANES, /* the whole padding has arrived */
-    ANSWER_CHALLENGE, /* followed by a rival's claim; it wants the sender's claim as a body */
+    /* Asks the sender to replace the connection.  The receiver opened it, and the receiver's
+     * certificates or keys have changed since. */
+    ANSWER_RENEW,
+    /* Asks the sender to open a connection for the opposite direction, because the receiver cannot
+     * connect to the sender.  The byte is ANSWER_CALL + an enum lane.  An 8-byte ticket follows,
+     * which the sender must present on the new connection. */
+    ANSWER_CALL,
+    /* Confirms that a block of padding has arrived.  The sender uses padding to test whether large
+     * messages get through (path_check.h). */
+    ANSWER_PADDING = ANSWER_CALL + LANES,
+    /* Says that a second process uses the sender's member id.  That process's encoded claim follows
+     * (claim.h).  The sender must respond with its own claim, in place of a batch of messages. */
+    ANSWER_CHALLENGE,
 };
 enum { TICKET_ANSWER_SIZE = 1 + sizeof(uint64_t), CHALLENGE_ANSWER_SIZE = 1 + CLAIM_SIZE };
 
-enum { LENGTH_PREFIX_SIZE = 4 }; /* of the length before each body of a stream */
-/* In place of a length, it announces PADDING_BYTES that the receiver confirms and drops. */
+/* On a peer connection, each batch of messages is preceded by its length, in this many bytes. */
+enum { LENGTH_PREFIX_SIZE = 4 };
+/* This value in place of a length announces PADDING_BYTES of filler, which test whether large
+ * messages get through.  The receiver confirms the filler and discards it. */
 #define PADDING_PREFIX UINT32_C(0x80000000)
-enum { PADDING_BYTES = 9216 }; /* the largest packet of common networks */
+/* The padding is as large as a jumbo frame, the largest packet in common networks. */
+enum { PADDING_BYTES = 9216 };
 
 struct stream;
 TAILQ_HEAD(streams, stream);
 
-/* This node's end of all its peer connections. */
+/* The state that all of this node's peer connections share. */
 struct endpoint {
     struct transport_config config;
-    char raft_addr[ADDRESS_MAX + 1]; /* where peers reach this node */
+    char raft_addr[ADDRESS_MAX + 1]; /* The address that this node advertises to its peers. */
     struct own_claim own;
     struct event_base *base;
     struct network_events events;
-    bool started; /* `events` is valid, and links may connect */
+    /* True after transport_start.  Until then `events` is not set, and no connection is opened. */
+    bool started;
     uint64_t started_ms;
-    struct event *iteration_end; /* activated manually */
+    /* Runs on_iteration_end in transport.c, which sends the queued messages.  endpoint_wake
+     * activates it. */
+    struct event *iteration_end;
     uint64_t refusal_logged_ms;
-    struct streams streams; /* from other nodes (inbound.c) */
+    struct streams streams; /* The connections on which this node receives messages (inbound.c). */
     struct network_stats stats;
 };
 
-/* Runs the end of the loop iteration, which sends queued frames and reports losses. */
+/* Schedules on_iteration_end (transport.c) for the end of the event loop's current iteration.  That
+ * callback sends the queued messages, and reports failed connections to the node. */
 void endpoint_wake(struct endpoint *endpoint);
-/* Changes with the certificates or keys. */
+/* Returns a counter that changes whenever this node's certificates or cluster keys change.  Returns
+ * 0 without TLS. */
 unsigned endpoint_tls_generation(const struct endpoint *endpoint);
-/* Limits a log line to one in ten seconds. */
+/* Limits a recurring log line to one in ten seconds.  Returns true if the line may be logged now,
+ * and then stores the current time in `*last_ms`. */
 bool log_due(uint64_t *last_ms);
 
-/* The headers with which this process describes itself in a greeting, or in its acceptance. */
+/* The HTTP headers that identify this process when a peer connection is opened, in the request or
+ * in the response.  The values in `at` point to `process` and `claim`. */
 struct process_headers {
     struct http_header at[2];
     size_t n;
@@ -74,27 +106,35 @@ struct process_headers {
 };
 void endpoint_describe_process(const struct endpoint *endpoint, struct process_headers *out);
 
-/* Accepts the greeting of the peer `from`, and takes its connection over; as http_reply_tunnel. */
+/* Accepts the peer's request to open a connection: replies with status 101 and this node's
+ * envelope.  Returns the upgraded connection, or NULL if the peer has already closed it. */
 struct http_tunnel *endpoint_upgrade(struct endpoint *endpoint, raft_id from,
                                      struct http_request *request,
                                      const struct http_tunnel_events *events);
 
-/* The sender of a body, as far as its envelope does not say it. */
+/* What the connection and its HTTP headers reveal about the node that sends on it. */
 struct sender {
-    raft_id expected;                /* 0: any node */
-    char raft_addr[ADDRESS_MAX + 1]; /* "": unknown */
-    uint64_t process;                /* 0: unknown */
+    /* The id that each envelope must name as its sender, or 0 to accept any node. */
+    raft_id expected;
+    /* The address that the sender advertises, or "" if it is unknown. */
+    char raft_addr[ADDRESS_MAX + 1];
+    uint64_t process; /* The random number of the sender's process, or 0 if it is unknown. */
 };
 
-/* The size of the next body from the queue, and the number of its frames: at least one. */
+/* Plans the next batch (body) to send from `queue`, which must not be empty.  Sets `*n_frames` to
+ * the number of frames that fit, at least one.  Returns their size in bytes, including the
+ * envelope. */
 size_t body_size(const struct frame_queue *queue, uint32_t *n_frames);
-/* Writes ENVELOPE_SIZE bytes. */
+/* Writes the envelope for `n_frames` frames from this node to the peer `to`.  `out` must have room
+ * for ENVELOPE_SIZE bytes. */
 void body_envelope(struct endpoint *endpoint, raft_id to, uint32_t n_frames, unsigned char *out);
-/* Appends an envelope to `to` and the first n_frames of the queue, which leave it. */
+/* Appends one batch (body) to `out`: an envelope for the peer `to`, and the first `n_frames` frames
+ * of `queue`.  Those frames are removed from the queue. */
 void body_write(struct endpoint *endpoint, raft_id to, struct frame_queue *queue, uint32_t n_frames,
                 struct evbuffer *out);
-/* Hands a body to the node, and takes its reference.  `from` is valid if it was not refused, `why`
- * (REFUSAL_MAX bytes) if it was. */
+/* Checks the envelope of a received batch of messages, and passes the messages to the node.  Takes
+ * over the caller's reference to `body`.  If the result is VERDICT_REFUSED, `why` (REFUSAL_MAX
+ * bytes) holds the reason.  Otherwise `*from` is the sender's id. */
 enum verdict body_deliver(struct endpoint *endpoint, struct blob *body, const struct sender *sender,
                           raft_id *from, char *why);
 

@@ -1,5 +1,6 @@
-/* frame_queue.c - a ring of frames.  When it is full the oldest frame is dropped: Raft repeats what
- * matters, and the newest frames are worth most. */
+/* frame_queue.c - a ring buffer of outgoing frames (encoded messages).  When the queue is full, it
+ * drops the oldest frame.  Raft resends whatever is still needed, and newer messages usually
+ * supersede older ones. */
 #include "frame_queue.h"
 
 #include <stdlib.h>

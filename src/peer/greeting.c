@@ -1,4 +1,5 @@
-/* greeting.c - the text of greetings, and of the responses to them. */
+/* greeting.c - formats and parses the headers of a greeting, which is the HTTP request that opens a
+ * connection to a peer, and of its response. */
 #include "greeting.h"
 
 #include <holdfast/blob.h>
@@ -40,7 +41,9 @@ static bool body_begins_with(const struct http_client_response *response, const 
     return slice_has_prefix(blob_slice(response->body), slice_text(text));
 }
 
-/* A node sends an envelope, a refusal in plain text, or an error in its own format. */
+/* A node's response is recognized by its first bytes.  An acceptance begins with the envelope's
+ * magic string.  A refusal (409) is plain text, not HTML or JSON.  Any other error has this
+ * program's JSON format. */
 bool greeting_is_answered_by_node(const struct http_client_response *response)
 {
     if (response->status == 409)
@@ -55,7 +58,7 @@ bool greeting_is_contested(const struct http_client_response *response)
     return response->status == 503 && body_begins_with(response, ERROR_START CONTESTED_CODE "\"");
 }
 
-/* The value of a header; empty if the response has none of that name. */
+/* Returns the value of the response header `name`, or an empty slice if there is no such header. */
 static struct slice header_of(const struct http_client_response *response, const char *name)
 {
     char start[64];

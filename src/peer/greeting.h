@@ -1,5 +1,5 @@
-/* greeting.h - writes the headers of a greeting, and reads the response to it
- * (docs/internals/PROTOCOL.md, "Connections"). */
+/* greeting.h - a greeting is the HTTP request that opens a connection to a peer.  These functions
+ * write its headers and interpret the response (docs/internals/PROTOCOL.md, "Connections"). */
 #ifndef PEER_GREETING_H
 #define PEER_GREETING_H
 
@@ -11,26 +11,34 @@
 #include <holdfast/limits.h>
 #include <holdfast/raft.h>
 
-/* The variable parts, and enough for the names of all headers and the fixed values. */
+/* The headers contain one address and up to two claims.  384 bytes are enough for all header names
+ * and the remaining short values. */
 enum { GREETING_HEADERS_MAX = ADDRESS_MAX + 2 * CLAIM_TEXT_SIZE + 384 };
 
-/* `extra` has further header lines, or is "".  `rival` is the claim of the receiver's incumbent, or
- * is empty.  A copy that cannot dial this node learns of the incumbent only from that claim. */
+/* Writes the request's header lines to `out`.  `extra` holds additional lines, or is "".
+ *
+ * `rival` is the signed claim (claim.h) of the process that this node has accepted as the peer, or
+ * an empty claim.  If the request reaches a copy of that process, the claim tells the copy that the
+ * original is running.  A copy that cannot connect to this node has no other way to learn that. */
 void greeting_write_headers(const struct endpoint *endpoint, const char *extra,
                             const struct claim *rival, char out[GREETING_HEADERS_MAX]);
 
-/* ---- the response; `response->failure` must be HTTP_CLIENT_OK */
+/* ---- Reading the response.  These functions require `response->failure` to be HTTP_CLIENT_OK. */
 
-/* False if it comes from another program, such as a router or a proxy. */
+/* Returns false if the response comes from a program other than a Holdfast node, such as a router
+ * or a proxy. */
 bool greeting_is_answered_by_node(const struct http_client_response *response);
-/* Whether the peer says that it talks to another process with this node's id. */
+/* Returns true if the peer says that it is connected to another process with this node's id. */
 bool greeting_is_contested(const struct http_client_response *response);
-/* The claim of that process; empty if the response has none. */
+/* Returns the signed claim of another process with this node's id, which the peer has relayed.
+ * Returns an empty claim if the response has none. */
 struct claim greeting_rival(const struct http_client_response *response);
-/* The number of the process that has responded; 0: unknown. */
+/* Returns the random number that identifies the responding process, or 0 if the response has
+ * none. */
 uint64_t greeting_process(const struct http_client_response *response);
-/* The process that has accepted the greeting.  If it is not the member `id` of this endpoint's
- * cluster, the applicant names no process, and the node will reject its envelope. */
+/* Describes the process that has accepted the connection, for incumbent_judge.  Returns a zeroed
+ * struct if the responder is not the member `id` of this cluster.  The caller then refuses the
+ * responder when it checks the envelope. */
 struct applicant greeting_applicant(const struct endpoint *endpoint, raft_id id,
                                     const struct http_client_response *response);
 

@@ -1,10 +1,15 @@
-/* inbound.c - receives frames from peers, on the raft port.
+/* inbound.c - accepts peers' connections on the raft port, and receives their messages.
  *
- * A peer greets this node with a request, and streams bodies once that is accepted.  A plain POST
- * may carry one body, too.  The response only says whether it was accepted: what the node answers
- * travels on its own connection to that peer, so it reaches the peer even if another program
- * replays the peer's requests.  A greeting with a ticket is a call back (inbound.h): its
- * connection goes to the link to that peer. */
+ * A peer opens a connection with a greeting, which is an HTTP request to upgrade it.  Once
+ * accepted, the connection is a stream of bodies, each a batch of messages with a length prefix.
+ * Tools and tests may instead send one body in a plain POST.
+ *
+ * Replies to those messages never travel on the same connection.  The node sends them on its own
+ * connection to the peer (outbound_link.c), so a program that replays recorded requests receives
+ * nothing.
+ *
+ * This file also implements calling back, for a peer that this node cannot connect to
+ * (inbound.h). */
 #include "inbound.h"
 
 #include "claim.h"
@@ -36,25 +41,33 @@
 #include <string.h>
 #include <strings.h>
 
-enum { ANSWERS_PER_TIMEOUT = 8 }; /* while bytes arrive */
+/* While data keeps arriving, the receiver reports progress this many times per response timeout, so
+ * that the sender does not give up on the connection. */
+enum { ANSWERS_PER_TIMEOUT = 8 };
 
 static const char json[] = "application/json";
 static const char octets[] = "application/octet-stream";
 
+/* One connection on which this node receives a peer's messages. */
 struct stream {
     TAILQ_ENTRY(stream) link;
     struct endpoint *endpoint;
     const struct peer_table *peers;
     struct bufferevent *bev;
-    struct http_tunnel *tunnel; /* owns `bev`; NULL: this node has called back */
-    unsigned tls_generation;    /* of a call back */
+    /* Owns `bev` if the peer opened the connection.  It is NULL if this node opened the connection
+     * at the peer's request. */
+    struct http_tunnel *tunnel;
+    /* If this node opened the connection, the value of endpoint_tls_generation that was last seen.
+     * It reveals a change of certificates or keys. */
+    unsigned tls_generation;
     struct sender sender;
-    bool pinged; /* an answer is due */
-    size_t held; /* bytes of a body that is not whole yet */
+    bool pinged; /* True if a ping has arrived and has not been answered yet. */
+    size_t held; /* The bytes buffered for a batch of messages that is still incomplete. */
     uint64_t answered_ms;
 };
 
-/* Messages are our own text: nothing in them needs escaping. */
+/* `code` and `message` always come from this program and contain no special characters, so they
+ * need no JSON escaping. */
 size_t inbound_error_body(void *transport, int status, const char *code, const char *message,
                           char *out, size_t size)
 {
@@ -101,7 +114,7 @@ static bool check_method_and_type(struct http_request *request)
     return false;
 }
 
-/* ---- streams */
+/* ---- Reading from established connections */
 
 static void answer(struct stream *stream, const unsigned char *bytes, size_t size)
 {
@@ -116,7 +129,8 @@ static void answer_with_ticket(struct stream *stream, unsigned type, uint64_t ti
     answer(stream, bytes, sizeof bytes);
 }
 
-/* A flood of pings is dropped in blocks, which is much cheaper than one by one. */
+/* A ping is a length prefix of zero.  Discards consecutive pings 64 at a time, so that a peer that
+ * floods this node with pings costs little CPU time. */
 static void skip_pings(struct evbuffer *input)
 {
     static const unsigned char pings[64 * LENGTH_PREFIX_SIZE];
@@ -126,7 +140,9 @@ static void skip_pings(struct evbuffer *input)
         evbuffer_drain(input, sizeof next);
 }
 
-/* The next body from the stream, or NULL: it is not whole yet, or *wrong is set. */
+/* Removes the next body (a batch of messages) from `input` and returns it, after handling any pings
+ * and padding before it.  Returns NULL if no complete body has arrived yet.  If the length prefix
+ * is too large, sets `*invalid` and returns NULL. */
 static struct blob *next_body(struct stream *stream, struct evbuffer *input, bool *invalid)
 {
     uint32_t size;
@@ -153,8 +169,9 @@ static struct blob *next_body(struct stream *stream, struct evbuffer *input, boo
     return NULL;
 }
 
-/* Any byte shows the sender that its stream is being read.  One answers all pings of an iteration;
- * and since pings may wait behind large bodies, other input is answered from time to time, too. */
+/* Sends one byte to show the sender that this node is still reading.  One byte answers all pings
+ * that were just read.  On a slow link, pings can be stuck behind large messages, so other input is
+ * also answered at regular intervals. */
 static void report_progress(struct stream *stream)
 {
     uint64_t now_ms = clock_monotonic_ms();
@@ -166,7 +183,8 @@ static void report_progress(struct stream *stream)
     stream->pinged = false;
 }
 
-/* The incumbent of the stream's peer, if the stream comes from that process; else NULL. */
+/* This node accepts only one process for each peer, the incumbent.  Returns that record if `stream`
+ * comes from the accepted process, and NULL otherwise. */
 static struct incumbent *incumbent_of(const struct stream *stream)
 {
     struct peer_links *peer = peer_table_find(stream->peers, stream->sender.expected);
@@ -176,13 +194,18 @@ static struct incumbent *incumbent_of(const struct stream *stream)
     return &peer->address.incumbent;
 }
 
+/* Returns true if the process that sends on `stream` has been replaced by another process with the
+ * same member id. */
 static bool is_evicted(const struct stream *stream)
 {
     const struct peer_links *peer = peer_table_find(stream->peers, stream->sender.expected);
     return peer != NULL && incumbent_excludes(&peer->address.incumbent, stream->sender.process);
 }
 
-/* A challenge or its answer can be lost with a connection, so each ping repeats an open one. */
+/* Records that the peer's accepted process (the incumbent) is alive.  That process may still owe
+ * the answer to a challenge, which this node sent because a second process uses the same id.  A
+ * challenge or its answer can be lost with a connection, so each ping makes this node repeat the
+ * challenge. */
 static void note_input(struct stream *stream)
 {
     struct incumbent *incumbent = incumbent_of(stream);
@@ -195,7 +218,9 @@ static void note_input(struct stream *stream)
     }
 }
 
-/* Takes the reference to `body`.  False: the node does not accept the sender any more. */
+/* Passes a received batch of messages to the node, and releases the reference to `body`.  A body of
+ * CLAIM_SIZE bytes is instead the sender's answer to a challenge (incumbent.h).  Returns false if
+ * the node no longer accepts the sender. */
 static bool take_body(struct stream *stream, struct blob *body)
 {
     _Static_assert((int)CLAIM_SIZE < (int)ENVELOPE_SIZE, "a claim is recognized by its size");
@@ -212,7 +237,8 @@ static bool take_body(struct stream *stream, struct blob *body)
     return true;
 }
 
-/* False closes the stream; the peer's next greeting gets the reason. */
+/* Handles the data that has arrived on a connection.  Returning false closes the connection without
+ * a reason.  The peer learns the reason from the HTTP response when it reconnects. */
 static bool on_input(void *arg, struct evbuffer *input)
 {
     struct stream *stream = arg;
@@ -272,8 +298,9 @@ void inbound_close_all(struct endpoint *endpoint)
         close_stream(stream);
 }
 
-/* A node has one stream per lane, and perhaps stale ones.  At the limit, close the one that buffers
- * the most; on a tie, the oldest. */
+/* Makes room for a new connection from the peer `from`.  A peer needs only two, but stale ones may
+ * still be open.  If the peer is at its limit, closes the connection that buffers the most bytes,
+ * or the oldest of those on a tie. */
 static void limit_streams(struct endpoint *endpoint, raft_id from)
 {
     struct stream *stream, *largest = NULL;
@@ -303,7 +330,7 @@ static struct stream *add_stream(struct endpoint *endpoint, const struct peer_ta
     return stream;
 }
 
-/* ---- one process for each peer (incumbent.h) */
+/* ---- Accepting only one process for each peer (incumbent.h) */
 
 static void send_challenge(struct endpoint *endpoint, const struct incumbent *incumbent)
 {
@@ -315,6 +342,8 @@ static void send_challenge(struct endpoint *endpoint, const struct incumbent *in
             answer(stream, bytes, sizeof bytes);
 }
 
+/* Closes all incoming and outgoing connections to a process of `peer` that another process has
+ * replaced. */
 static void evict_predecessor(struct endpoint *endpoint, struct peer_links *peer)
 {
     struct stream *stream, *next;
@@ -340,9 +369,11 @@ void inbound_enforce_incumbents(struct endpoint *endpoint, struct peer_table *pe
     }
 }
 
-/* ---- calling back */
+/* ---- Calling back: connections that the receiver of the messages opens (inbound.h) */
 
-/* Asks on the oldest stream that is in use. */
+/* Asks `peer` to open a connection to this node, because this node cannot connect to the peer.  The
+ * request goes out on the oldest incoming connection that is still active and comes from the peer's
+ * current address. */
 static void ask_for_call(struct endpoint *endpoint, const struct peer_links *peer, enum lane lane,
                          uint64_t ticket)
 {
@@ -357,7 +388,9 @@ static void ask_for_call(struct endpoint *endpoint, const struct peer_links *pee
     }
 }
 
-/* Only the sender can replace a connection without loss, so it is asked to. */
+/* Checks a connection that this node opened, in case this node's certificates or keys have changed
+ * since.  Only the sending side can replace a connection without losing messages, so this function
+ * asks the peer to do it.  Returns false if the peer's credentials are no longer accepted. */
 static bool check_tls(struct stream *stream)
 {
     unsigned version = endpoint_tls_generation(stream->endpoint);
@@ -368,7 +401,9 @@ static bool check_tls(struct stream *stream)
     return tls_is_accepted(stream->endpoint->config.tls, stream->bev);
 }
 
-/* A peer that is refused would ask again at once, so it also loses the streams on which it asks. */
+/* Reads from a connection that this node opened at the peer's request.  If the peer is no longer
+ * accepted, closing only this connection would make the peer ask for another one at once.  So this
+ * node also closes its outgoing connections, on which the peer sends such requests. */
 static void on_called_read(struct bufferevent *bev, void *arg)
 {
     struct stream *stream = arg;
@@ -386,25 +421,29 @@ static void on_called_event(struct bufferevent *bev, short what, void *arg)
     close_stream(arg);
 }
 
-/* Receives a peer's bodies on the connection of a call back.  Takes `bev`. */
+/* Starts receiving the peer's messages on a connection that this node opened at the peer's request.
+ * Takes ownership of `bev`. */
 static void adopt_connection(const struct peer_call *call, struct bufferevent *bev,
                              uint64_t process)
 {
     struct endpoint *endpoint = call->link->endpoint;
     struct sender sender = { .expected = call->link->to->id, .process = process };
     struct stream *stream = add_stream(endpoint, call->peers, &sender);
-    uint32_t ms = endpoint->config.response_timeout_ms; /* the sender pings more often */
+    /* A live sender pings several times within this timeout, so the connection is closed only if
+     * the sender is gone. */
+    uint32_t ms = endpoint->config.response_timeout_ms;
     stream->bev = bev;
     stream->tls_generation = call->tls_generation;
     bufferevent_setcb(bev, on_called_read, NULL, on_called_event, stream);
     bufferevent_set_timeouts(bev, &(struct timeval){ ms / 1000, ms % 1000 * 1000 }, NULL);
-    on_called_read(bev, stream); /* what has arrived with the response */
+    on_called_read(bev, stream); /* Handle any data that arrived together with the HTTP response. */
 }
 
-/* ---- requests */
+/* ---- Handling the HTTP request that opens a connection */
 
-/* A certificate must name the hosts of both the sender's claimed address and its known address, so
- * that no member can impersonate another. */
+/* Returns true if the client's certificate names both the host that the sender advertises and the
+ * host that this node knows for that member.  So a member cannot use its own valid certificate to
+ * impersonate another member. */
 static bool certificate_matches(const struct peer_links *peer, struct http_request *request,
                                 const struct sender *sender)
 {
@@ -417,7 +456,8 @@ static bool certificate_matches(const struct peer_links *peer, struct http_reque
             http_request_matches_host(request, host));
 }
 
-/* Returns false after it has answered the request. */
+/* Returns true if the sender's certificate is acceptable.  Otherwise replies with status 403 and
+ * returns false. */
 static bool check_certificate(struct endpoint *endpoint, const struct peer_links *peer,
                               struct http_request *request, const struct sender *sender)
 {
@@ -449,7 +489,8 @@ static void refuse_copy(struct endpoint *endpoint, const struct peer_links *peer
                slice_text(why));
 }
 
-/* Returns false after it has answered the request. */
+/* Returns true unless another process with the sender's id is connected to this node.  In that
+ * case, replies with a refusal or with "try again later", and returns false. */
 static bool check_incumbent(struct endpoint *endpoint, struct peer_links *peer,
                             struct http_request *request, const struct sender *sender,
                             const struct applicant *applicant)
@@ -474,8 +515,10 @@ static struct claim claim_in(const struct http_request *request, const char *hea
     return claim_parse(slice_text(text != NULL ? text : ""));
 }
 
-/* The checks that must precede the node's, which believes the sender's address.  Fills in
- * `applicant`.  Returns false after it has answered the request. */
+/* Checks the sender's certificate, and that no other process with the sender's id is connected.
+ * These checks must come before the node sees the request, because the node trusts the address that
+ * the sender advertises.  Describes the sending process in `applicant`.  If a check fails, replies
+ * with an error and returns false. */
 static bool check_sender(struct endpoint *endpoint, const struct peer_table *peers,
                          struct http_request *request, const struct sender *sender,
                          struct applicant *applicant)
@@ -483,7 +526,8 @@ static bool check_sender(struct endpoint *endpoint, const struct peer_table *pee
     struct envelope envelope;
     const char *error;
     if (envelope_decode(http_request_body(request), &envelope, &error) != OK)
-        return true; /* body_deliver refuses it, with the reason */
+        /* Let a malformed envelope pass.  body_deliver refuses it later, and gives the reason. */
+        return true;
     struct peer_links *peer = peer_table_find(peers, envelope.from);
     if (!check_certificate(endpoint, peer, request, sender))
         return false;
@@ -530,7 +574,9 @@ static void accept_body(struct endpoint *endpoint, const struct peer_table *peer
     const char *ticket = http_request_header(request, TICKET_HEADER);
     unsigned char envelope[ENVELOPE_SIZE];
     incumbent_accept(&peer->address.incumbent, applicant);
-    endpoint_wake(endpoint); /* to close the connections of a process that this one replaces */
+    /* If this process replaces an earlier one of the same peer, the end of the loop iteration
+     * closes the earlier one's connections. */
+    endpoint_wake(endpoint);
     for (int i = 0; i < LANES && ticket == NULL; i++)
         link_end_backoff(&peer->links[i]);
     http_request_trust(request);
@@ -564,19 +610,21 @@ void inbound_request(struct endpoint *endpoint, const struct peer_table *peers,
         return;
     struct blob *body = blob_copy(http_request_body(request));
     enum verdict verdict = body_deliver(endpoint, body, &sender, &from, why);
-    sender.expected = from; /* of all that follows on this connection */
+    /* All later messages on this connection must come from the same node. */
+    sender.expected = from;
     if (verdict == VERDICT_REFUSED)
         http_reply(request, 409, "text/plain", NULL, 0, slice_text(why));
     else if (verdict == VERDICT_LATER)
         reply_error(request, 503, "later", "this node is not ready yet");
-    else if (peer_table_find(peers, from) == NULL) /* accepted, but without an address */
+    /* The node has accepted the sender, but has no address at which to reply to it. */
+    else if (peer_table_find(peers, from) == NULL)
         reply_error(request, 503, "later", "this node does not know the sender yet");
     else
         accept_body(endpoint, peers, request, &sender, &applicant);
 }
 
-/* ---- asking for calls, and making them.  The node that asks repeats its request after each failed
- * dial, so a failed call is not retried here. */
+/* ---- Asking a peer to connect to this node, and connecting when a peer asks.  A peer repeats its
+ * request after each of its own failed attempts, so this code need not retry. */
 
 static void ask_peer(struct endpoint *endpoint, struct peer_links *peer)
 {
@@ -586,7 +634,9 @@ static void ask_peer(struct endpoint *endpoint, struct peer_links *peer)
             ask_for_call(endpoint, peer, (enum lane)lane, ticket);
 }
 
-/* The node checks the sender of each body that arrives on the connection. */
+/* Handles the response on a connection that this node opened at the peer's request.  The
+ * responder's identity is not checked here, because the node checks the envelope of each batch of
+ * messages that arrives later. */
 static void on_response(void *arg, const struct http_client_response *response)
 {
     struct peer_call *call = arg;

@@ -1,4 +1,5 @@
-/* inbound.h - takes what peers send to this node's HTTP server. */
+/* inbound.h - accepts the connections that peers open to this node's raft port, and passes their
+ * messages to the node. */
 #ifndef PEER_INBOUND_H
 #define PEER_INBOUND_H
 
@@ -7,33 +8,41 @@
 
 #include <holdfast/http.h>
 
-/* Whether a request is for the peer links, by its path. */
+/* Returns true if the request's path is /raft/control or /raft/bulk, the paths on which peers send
+ * messages. */
 bool inbound_is_for_peers(const struct http_request *request);
+/* Answers a request for which inbound_is_for_peers is true.  If the node accepts the sender and the
+ * request asks for an upgrade, the connection stays open for the peer's messages. */
 void inbound_request(struct endpoint *endpoint, const struct peer_table *peers,
                      struct http_request *request);
-/* Sends the challenges and closes the connections that the peers' incumbents ask for. */
+/* This node accepts only one process for each peer, and incumbent.h decides which.  This function
+ * carries out those decisions: it closes the connections of replaced processes, and sends the
+ * pending challenges. */
 void inbound_enforce_incumbents(struct endpoint *endpoint, struct peer_table *peers);
 void inbound_close_all(struct endpoint *endpoint);
-/* A request for another path on a node that serves nothing else. */
+/* Replies with status 404, for a path that this node does not serve on its raft port. */
 void inbound_refuse(struct http_request *request);
-/* http_error_body_fn. */
+/* Formats the JSON body of an error response on the raft port.  This is the HTTP server's
+ * http_error_body_fn (http.h). */
 size_t inbound_error_body(void *arg, int status, const char *code, const char *message, char *out,
                           size_t size);
 
-/* ---- calling back connects a pair of nodes of which only one can dial the other.
+/* ---- Calling back
  *
- * Say that B is behind NAT, and A's dial gets no response:
+ * Each node normally sends on connections that it has opened itself.  If A cannot connect to B, for
+ * example because B is behind NAT, then A asks B to open the connection instead:
  *
- *     B -> A   greeting                          B's own stream, as always
- *     B <- A   "call back", a lane, a ticket     among the answers on that stream
- *     B -> A   greeting with the ticket          on a new connection
- *     B <- A   101, and then A's bodies          A's link uses it like a connection of its own
+ *     B -> A   HTTP upgrade request              B opens its own connection, as always
+ *     B <- A   "call back", with a ticket        A asks on that connection
+ *     B -> A   HTTP upgrade request with ticket  B opens a second connection
+ *     B <- A   status 101, then A's messages     A uses it like a connection of its own
  *
- * The ticket is random and valid once, so a replayed greeting receives nothing.  A keeps probing
- * B's address, and goes back to a connection of its own when B answers there.  Refusals reach a
- * node only on connections that it has dialled for its own links. */
+ * The ticket is a random number that is valid once, so a replayed request receives no messages.  A
+ * keeps trying B's address, and returns to a connection of its own when B answers there.  A node
+ * learns that a peer refuses it only on connections that it opened for its own messages. */
 
-/* Asks for the calls that the links need, and starts those that peers have asked for. */
+/* Asks the peers that this node cannot connect to for a call back, and opens the connections that
+ * peers have asked for.  Call at the end of each loop iteration. */
 void call_back_run(struct endpoint *endpoint, struct peer_table *peers);
 
 #endif

@@ -1,4 +1,5 @@
-/* incumbent.c - decides which process of a peer a node talks to.  incumbent.h has the rules. */
+/* incumbent.c - decides which process a node talks to when two processes use the same member id.
+ * incumbent.h has the rules. */
 #include "incumbent.h"
 
 static bool has_timed_out(uint64_t since_ms, uint64_t now_ms, uint32_t timeout_ms)
@@ -12,7 +13,9 @@ static bool is_gone(const struct incumbent *incumbent, uint64_t now_ms, uint32_t
            has_timed_out(incumbent->challenged_ms, now_ms, timeout_ms);
 }
 
-/* The newcomer repeats its greeting, but that must not extend the deadline of an open challenge. */
+/* Schedules a challenge, which asks the connected process to prove that it is alive by signing a
+ * claim against the newcomer, `applicant`.  The newcomer keeps reconnecting, so a challenge that is
+ * already open keeps its start time.  Otherwise it would never time out. */
 static void issue_challenge(struct incumbent *incumbent, const struct applicant *applicant,
                             uint64_t now_ms)
 {
@@ -28,8 +31,9 @@ enum admission_verdict incumbent_judge(struct incumbent *incumbent,
                                        const struct applicant *applicant, uint64_t now_ms,
                                        uint32_t timeout_ms)
 {
-    /* A process with another data directory is not a copy.  The node refuses it with a better
-     * reason, by the incarnation that the log records. */
+    /* A process with a different data directory (`incarnation`) is not a copy, so it passes this
+     * check.  The node refuses it later with a more helpful reason, because the configuration
+     * records another directory for that member. */
     if (!incumbent_excludes(incumbent, applicant->process) ||
         applicant->incarnation != incumbent->incarnation || is_gone(incumbent, now_ms, timeout_ms))
         return APPLICANT_ADMITTED;
@@ -47,7 +51,8 @@ void incumbent_accept(struct incumbent *incumbent, const struct applicant *appli
                                      .must_evict = incumbent->process != 0 };
 }
 
-/* An answer that names another rival may have been signed before the incumbent died. */
+/* The answer proves that the connected process is alive only if it names the current newcomer as
+ * its rival.  An answer to an earlier challenge may have been signed before that process died. */
 void incumbent_on_answer(struct incumbent *incumbent, const struct claim *answer)
 {
     if (answer->process != incumbent->process || answer->rival != incumbent->challenge.process)

@@ -22,43 +22,63 @@
 #include <holdfast/raft.h>
 
 struct incumbent {
-    uint64_t process;             /* 0: no process has been accepted yet */
-    raft_incarnation incarnation; /* of its data directory */
-    uint64_t heard_ms;            /* the last input on one of its streams; 0: it has no stream */
+    /* The random number of the accepted process, or 0 if none has been accepted yet. */
+    uint64_t process;
+    raft_incarnation incarnation; /* The id of the accepted process's data directory. */
+    /* When data from the accepted process last arrived, or 0 if it has no connection to this
+     * node. */
+    uint64_t heard_ms;
 
-    /* The newcomer's claim against the incumbent.  Until the newcomer has sent one, only `process`
-     * is set; if that is 0 too, there is no newcomer. */
+    /* The newcomer's signed claim, which this node relays to the incumbent as a challenge.  Until
+     * the newcomer has sent a claim, only `process` is set.  If `process` is 0 too, there is no
+     * newcomer. */
     struct claim challenge;
-    uint64_t challenged_ms; /* when the first unanswered challenge was issued; 0: none is open */
-    struct claim answer;    /* the incumbent's latest claim against that newcomer, or empty */
+    /* When the oldest unanswered challenge was issued, or 0 if no challenge is unanswered. */
+    uint64_t challenged_ms;
+    /* The signed claim with which the incumbent last answered a challenge, or an empty claim. */
+    struct claim answer;
 
-    /* Work for inbound.c, which clears these flags. */
-    bool must_challenge; /* send `challenge` on the incumbent's streams */
-    bool must_evict;     /* close the connections of the previous incumbent */
+    /* These flags request work from inbound_enforce_incumbents, which clears them. */
+    bool must_challenge; /* Send `challenge` to the accepted process. */
+    bool must_evict;     /* Close the connections of the process that was replaced. */
 };
 
-/* The process at the other end of a new connection, as its greeting or response describes it. */
+/* The process at the other end of a new connection, as its HTTP request or response describes
+ * it. */
 struct applicant {
-    uint64_t process; /* 0: it has named none, as tools and tests do; it is always admitted */
+    /* The random number that identifies the process.  Tools and tests send none (0), and are always
+     * admitted. */
+    uint64_t process;
     raft_incarnation incarnation;
-    struct claim claim; /* its own, or empty */
+    /* The process's signed claim against a copy of itself (claim.h), or an empty claim. */
+    struct claim claim;
 };
 
 enum admission_verdict {
-    APPLICANT_ADMITTED, /* the node may check its identity, and then call incumbent_accept */
-    APPLICANT_WAITS,    /* the incumbent may be dead */
-    APPLICANT_REFUSED,  /* the incumbent is alive; `answer` has its claim */
+    /* No other process stands in the way.  The caller lets the node check the applicant's identity,
+     * and then calls incumbent_accept. */
+    APPLICANT_ADMITTED,
+    /* Another process of this member is connected, but may be dead.  The applicant must try again
+     * later. */
+    APPLICANT_WAITS,
+    /* Another process of this member has proved that it is alive.  Its signed claim is in
+     * `incumbent->answer`. */
+    APPLICANT_REFUSED,
 };
 
-/* Decides by the table above, and issues the challenge if one is needed. */
+/* Decides whether a newly connected process may replace the one that this node talks to, by the
+ * table at the top of this file.  If the connected process must first prove that it is alive, sets
+ * `must_challenge`. */
 enum admission_verdict incumbent_judge(struct incumbent *incumbent,
                                        const struct applicant *applicant, uint64_t now_ms,
                                        uint32_t timeout_ms);
-/* Makes an admitted applicant the incumbent. */
+/* Makes `applicant` the process that this node talks to.  If it replaces another process, sets
+ * `must_evict`.  Call only after incumbent_judge has admitted the applicant. */
 void incumbent_accept(struct incumbent *incumbent, const struct applicant *applicant);
-/* Takes a claim that has arrived on one of the incumbent's streams. */
+/* Records the signed claim with which the connected process has answered a challenge. */
 void incumbent_on_answer(struct incumbent *incumbent, const struct claim *answer);
-/* Whether a connection to this process must be closed, because another process has replaced it. */
+/* Returns true if this node has accepted a different process than `process` for this peer.
+ * Connections to `process` must then be closed. */
 bool incumbent_excludes(const struct incumbent *incumbent, uint64_t process);
 
 #endif

@@ -1,15 +1,19 @@
-/* outbound_link.c - the connection that carries one lane's frames to one peer: connecting, the
- * greeting, pings, and reconnecting with backoff.
+/* outbound_link.c - one outgoing connection to a peer: connecting, sending, detecting a dead peer,
+ * and reconnecting with backoff.
  *
- * The first request greets the peer with an envelope.  If the peer accepts, HTTP ends there (101)
- * and the connection carries bodies, each prefixed with its size.  No frame leaves before that, so
- * frames queued when a connection fails or is refused have certainly not left.  A size of 0 is a
- * ping.  The peer answers pings, and also answers while it receives a body, behind which pings wait
- * on a slow link.  A peer that stays silent for several pings is given up.
+ * The connection begins with a greeting, an HTTP upgrade request whose envelope identifies this
+ * node.  If the peer accepts with status 101, HTTP ends.  The connection then carries bodies, which
+ * are batches of frames (encoded messages), each prefixed with its size.  No frame leaves earlier,
+ * so the frames that are queued when a greeting fails have certainly not been sent.
  *
- * When certificates or keys have changed, the connection is replaced: it ends once all that was
- * written has reached the peer, and frames wait meanwhile.  So none is lost.  A connection that
- * the peer has opened is replaced in the same way, as soon as the peer's address answers. */
+ * A size of 0 is a ping.  The peer answers pings, and also answers while it receives a large body,
+ * because pings wait behind that body on a slow link.  If several pings in a row get no answer, the
+ * connection is closed.
+ *
+ * When certificates or keys have changed, the connection is renewed without losing frames.  The
+ * link stops sending, waits until the peer has read everything and closed, and connects again.  A
+ * connection that the peer opened is replaced in the same way, as soon as this node can connect to
+ * the peer itself. */
 #include "outbound_link.h"
 
 #include "claim.h"
@@ -33,13 +37,21 @@
 enum {
     CONTROL_FRAMES_MAX = 256,
     CONTROL_BYTES_MAX = 1024 * 1024,
-    BULK_FRAMES_MAX = 16 * 1024,        /* as many as a node has writes waiting */
-    BULK_BYTES_MAX = 3 * PEER_BODY_MAX, /* the largest entry, result and forwarded write */
-    UNWRITTEN_MAX = 1024 * 1024, /* above this in the connection's buffer, frames stay queued */
-    LINGER_BYTES = 64 * 1024,    /* a queue above this does not linger */
-    BACKOFF_MIN_MS = 50,         /* doubled with each failure */
+    /* The bulk queue holds one message for each write that can be waiting in a node. */
+    BULK_FRAMES_MAX = 16 * 1024,
+    /* This is room for three messages of the maximum size: a log entry, a write's result and a
+     * forwarded write. */
+    BULK_BYTES_MAX = 3 * PEER_BODY_MAX,
+    /* While the connection's output buffer holds this many bytes, further messages stay in the
+     * queue. */
+    UNWRITTEN_MAX = 1024 * 1024,
+    /* Once this many bytes are queued, they are sent without waiting for a larger batch. */
+    LINGER_BYTES = 64 * 1024,
+    BACKOFF_MIN_MS = 50, /* The first delay before a reconnect.  Each further failure doubles it. */
     BACKOFF_MAX_MS = 1000,
-    KEY_TICKS = 8, /* pings until the first cluster key is tried again */
+    /* A connection that had to fall back to another cluster key is replaced after this many ping
+     * intervals, to try the first key again. */
+    KEY_TICKS = 8,
     IO_SIZE = 1024 * 1024,
 };
 
@@ -70,7 +82,8 @@ static void disconnect(struct link *link)
         path_on_peer_lost(&link->to->path);
     http_client_cancel(link->probe);
     link->greeting = link->probe = NULL;
-    link->tunnel = NULL; /* on_tunnel_closed has nothing to do */
+    /* Clear the field first, so that on_tunnel_closed does not treat this close as a failure. */
+    link->tunnel = NULL;
     if (tunnel != NULL) {
         http_tunnel_close(tunnel);
     } else if (link->bev != NULL) {
@@ -92,6 +105,7 @@ void link_fini(struct link *link)
     frame_queue_fini(&link->queue);
 }
 
+/* Changes the link's state, and sets its timer to fire after `ms`. */
 static void enter(struct link *link, enum link_state state, uint32_t ms)
 {
     struct timeval delay = { ms / 1000, ms % 1000 * 1000 };
@@ -106,7 +120,8 @@ static void note_failure(struct address *peer, const char *step, const char *why
              why);
 }
 
-/* Logs the loss of a peer, and later each new reason. */
+/* Records a failure to reach the peer.  Logs it if the peer was reachable until now.  Later
+ * failures are logged only if the reason has changed, and at a limited rate. */
 static void note_unreachable(struct address *peer, const char *step, const char *why)
 {
     note_failure(peer, step, why);
@@ -121,9 +136,10 @@ static void note_unreachable(struct address *peer, const char *step, const char 
     peer->reachable = false;
 }
 
-/* ---- how a connection ends */
+/* ---- Handling a failed connection */
 
-/* The node may queue more meanwhile. */
+/* Empties the queue, and tells the node that each frame was never sent.  The node's callback may
+ * queue new frames, so the loop handles only as many as were queued at the start. */
 static void report_unsent(struct link *link)
 {
     const struct network_events *events = &link->endpoint->events;
@@ -150,16 +166,20 @@ static void fail(struct link *link)
         report_unsent(link);
 }
 
-/* ---- stalls of the bulk lane */
+/* ---- Detecting that the network drops large packets (path_check.h) */
 
-/* The control lane has small segments, and shows that the peer itself is not the reason. */
+/* Returns true if the peer's control connection works.  That connection uses only small TCP
+ * segments.  So if it works while the bulk connection is stuck, the likely cause is the packet
+ * size, not the peer. */
 static bool peer_answers(const struct address *peer)
 {
     const struct link *control = peer->control;
     return control->state == LINK_OPEN && control->pings <= 1 && !path_loses_segments(control->bev);
 }
 
-/* The last ping is overdue, and smaller segments may help: that is worth trying early. */
+/* Returns true if the network seems to drop this connection's large packets: a ping is unanswered
+ * and the kernel is retransmitting, although the peer answers on the control connection.  The link
+ * then reconnects with small TCP segments without waiting for the full timeout. */
 static bool loses_full_segments(const struct link *link)
 {
     return link->full_segments && link->pings > 0 && path_loses_segments(link->bev) &&
@@ -179,7 +199,9 @@ static struct http_client_request request_on(const struct link *link)
                                          .response_timeout_ms = config->response_timeout_ms };
 }
 
-/* A failed dial says nothing about packets if the peer has to call back anyway. */
+/* Records that the bulk connection got stuck while the control connection works, which suggests
+ * that large packets are dropped.  A failed attempt to connect does not count if this node cannot
+ * connect to the peer at all (`one_way`). */
 static void note_stall(struct link *link)
 {
     bool is_open = link->state != LINK_CONNECTING;
@@ -188,6 +210,8 @@ static void note_stall(struct link *link)
         path_on_stall(&link->to->path, is_open && !link->full_segments);
 }
 
+/* Returns true while the bulk connection must send padding, to show that large messages get through
+ * after a stall. */
 static bool is_on_trial(const struct link *link)
 {
     return link->lane == LANE_BULK && link->to->path.paddings_due > 0;
@@ -204,7 +228,7 @@ static void fail_unreachable(struct link *link, const char *step, const char *wh
     fail(link);
 }
 
-/* ---- writing */
+/* ---- Sending */
 
 static void write_bodies(struct link *link)
 {
@@ -248,7 +272,8 @@ static void ping(struct link *link)
     http_write_now(link->bev);
 }
 
-/* The peer reads everything up to here, and closes. */
+/* Closes the sending direction of the connection.  The peer reads the remaining data, and then
+ * closes its side. */
 static void end_stream(struct link *link)
 {
     tls_close_notify(link->bev);
@@ -266,7 +291,8 @@ static void renew(struct link *link)
 static void on_written(struct bufferevent *bev, void *arg)
 {
     struct link *link = arg;
-    /* Deferred, so more may have been added since the buffer was empty. */
+    /* libevent runs this callback later than the write that emptied the buffer, so check that no
+     * data was added since. */
     if (evbuffer_get_length(bufferevent_get_output(bev)) == 0) {
         bufferevent_disable(bev, EV_WRITE);
         if (link->state == LINK_RENEWING)
@@ -275,9 +301,11 @@ static void on_written(struct bufferevent *bev, void *arg)
     link_flush(link);
 }
 
-/* ---- reading */
+/* ---- Reading the peer's answers */
 
-/* A peer that sends challenges without reading must not fill the buffer. */
+/* The peer reports that a second process uses this node's id, and has relayed that process's claim
+ * (claim.h).  Checks that claim, and responds with this process's own.  The response is skipped if
+ * the output buffer is full, so that a peer which never reads cannot make the buffer grow. */
 static void answer_challenge(struct link *link, const struct claim *challenge)
 {
     struct endpoint *endpoint = link->endpoint;
@@ -299,7 +327,7 @@ static bool is_call_request(unsigned char type)
     return type >= ANSWER_CALL && type < ANSWER_CALL + LANES;
 }
 
-/* The size of an answer that begins with this byte. */
+/* Returns the total size of an answer (enum answer) whose first byte is `type`. */
 static size_t answer_size(unsigned char type)
 {
     if (type == ANSWER_CHALLENGE)
@@ -307,8 +335,9 @@ static size_t answer_size(unsigned char type)
     return is_call_request(type) ? TICKET_ANSWER_SIZE : 1;
 }
 
-/* Any byte is a sign of progress.  Of several challenges only the last is answered, so that a flood
- * of them costs little. */
+/* Handles the short answers (enum answer) that the peer sends back on this connection.  Any byte
+ * shows that the peer is alive.  Responding to an ANSWER_CHALLENGE costs a signature, so only the
+ * last one in the buffer gets a response. */
 static bool read_answers(void *arg, struct evbuffer *in)
 {
     struct link *link = arg;
@@ -357,14 +386,19 @@ static void on_event(struct bufferevent *bev, short what, void *arg)
     struct link *link = arg;
     (void)bev, (void)what;
     if (link->state == LINK_RENEWING && link->one_way) {
-        disconnect(link); /* a dial could fail before the peer calls, and drop the queued frames */
+        /* The renewed connection was one that the peer had opened, so wait for the peer to open the
+         * next one.  An attempt to connect from here could fail first, which would drop the queued
+         * messages. */
+        disconnect(link);
         enter(link, LINK_CONNECTING, link->endpoint->config.response_timeout_ms);
         ask_for_call(link);
     } else if (link->state == LINK_RENEWING) {
         disconnect(link);
         endpoint_wake(link->endpoint);
     } else {
-        if (link->pings > 1) /* a peer that has called back may time out first */
+        /* Unanswered pings show that the connection was stuck before it closed.  If the peer opened
+         * the connection, the peer's timeout may have expired before ours. */
+        if (link->pings > 1)
             note_stall(link);
         link->key = 0;
         fail_unreachable(link, "response", "connection closed");
@@ -381,7 +415,7 @@ static void on_tunnel_closed(void *arg)
     on_event(NULL, BEV_EVENT_EOF, link);
 }
 
-/* ---- connecting */
+/* ---- Connecting */
 
 static void note_reachable(struct link *link)
 {
@@ -406,7 +440,9 @@ static void on_refused(struct link *link, const struct blob *body)
     const struct network_events *events = &link->endpoint->events;
     char why[REFUSAL_MAX];
     snprintf(why, sizeof why, "%.*s", (int)body->size, (const char *)body->data);
-    for (char *c = why; *c != '\0'; c++) /* it goes to the log and into JSON */
+    /* Replace unprintable characters, because the peer's text is copied into the log and into
+     * JSON. */
+    for (char *c = why; *c != '\0'; c++)
         if (*c < ' ' || *c > '~')
             *c = ' ';
     link->endpoint->stats.refused_out++;
@@ -418,7 +454,9 @@ static void on_refused(struct link *link, const struct blob *body)
     events->on_refused(events->arg, link->to->id, why);
 }
 
-/* False if the process at the peer's address must wait for the incumbent, or is refused. */
+/* Returns true if this node may talk to the process that answered at the peer's address.  Returns
+ * false if another process with the same member id is still connected (incumbent.h).  In that case,
+ * asks the connected process to open a connection for this link. */
 static bool admits(struct link *link, const struct applicant *applicant)
 {
     if (incumbent_judge(&link->to->incumbent, applicant, clock_monotonic_ms(),
@@ -429,7 +467,8 @@ static bool admits(struct link *link, const struct applicant *applicant)
     return false;
 }
 
-/* Takes over the connection, and hands the peer's envelope to the node. */
+/* Takes over the connection after the peer has replied with status 101, and lets the node check the
+ * identity in the peer's envelope.  Returns false if the peer is not accepted. */
 static bool upgrade(struct link *link, const struct http_client_response *response)
 {
     struct sender sender = { .expected = link->to->id };
@@ -466,7 +505,8 @@ static const char *const steps[] = { [HTTP_CLIENT_RESOLVE] = "resolve",
                                      [HTTP_CLIENT_UNTRUSTED] = "tls",
                                      [HTTP_CLIENT_RESPONSE] = "response" };
 
-/* While a new cluster key is handed out, a peer may not have it yet. */
+/* During the rotation of the cluster key, the peer may have only one of this node's keys.  So a
+ * failed TLS handshake is repeated with the next key. */
 bool link_next_key(const struct link *link, const struct http_client_response *response,
                    unsigned *key)
 {
@@ -492,12 +532,15 @@ static void on_no_response(struct link *link, const struct http_client_response 
     link->key = 0;
     update_hint(link, response, false);
     if (response->failure == HTTP_CLIENT_HANDSHAKE || response->failure == HTTP_CLIENT_RESPONSE)
-        note_stall(link); /* certificates can fill a packet */
+        /* A TLS handshake with certificates needs large packets, so this failure may also mean that
+         * the network drops them. */
+        note_stall(link);
     ask_for_call(link);
     fail_unreachable(link, steps[response->failure], response->why);
 }
 
-/* A router's page or a proxy's error is a failed dial. */
+/* Records that a program other than a Holdfast node answered at the peer's address, such as a
+ * router or a proxy.  That counts as a failure to connect, which `note` records. */
 static void note_other_server(struct link *link, const struct http_client_response *response,
                               void (*note)(struct address *, const char *, const char *))
 {
@@ -509,7 +552,8 @@ static void note_other_server(struct link *link, const struct http_client_respon
         bufferevent_free(response->connection);
 }
 
-/* The peer has answered the greeting, but not with 101. */
+/* Records and logs why the peer answered this node's upgrade request with a status other than
+ * 101. */
 static void on_rejected(struct link *link, const struct http_client_response *response)
 {
     struct address *peer = link->to;
@@ -563,17 +607,22 @@ static void on_response(void *arg, const struct http_client_response *response)
         on_rejected(link, response);
     bool accepted = response->status == 101 && upgrade(link, response);
     if (link->state != LINK_CONNECTING || link->greeting != NULL)
-        return; /* the node has changed the address meanwhile */
+        /* A callback into the node has changed the peer's address, which has reset this link. */
+        return;
     update_hint(link, response, accepted);
     if (accepted) {
         link->to->failure.step = NULL;
         become_open(link);
-        on_read(link->bev, link); /* what has arrived with the response */
+        /* Handle any data that arrived together with the HTTP response. */
+        on_read(link->bev, link);
     } else {
         fail(link);
     }
 }
 
+/* Starts an HTTP POST to the peer whose body is an envelope without messages.  `upgrade` holds the
+ * header lines that ask for a lasting connection, or is "" for a request that only tests the
+ * address. */
 static struct http_client *post_envelope(struct link *link, unsigned key, const char *upgrade,
                                          http_client_fn *done, void *arg)
 {
@@ -588,9 +637,13 @@ static struct http_client *post_envelope(struct link *link, unsigned key, const 
     request.headers = headers;
     request.body = slice_of(envelope, sizeof envelope);
     request.upgrade_size = upgrade[0] != '\0' ? ENVELOPE_SIZE : 0;
-    /* The peer could not change the segments of a call back after a stall, so they are small. */
+    /* Only the link's own connection may use full-size TCP segments.  A connection opened at the
+     * peer's request always uses small ones, because the peer could not switch to them if large
+     * packets were dropped. */
     request.full_segments = done == on_response && link->full_segments;
-    if (request.full_segments && peer_answers(link->to)) /* both directions may stall, in turn */
+    /* If the network drops large packets, each of the two nodes may have to time out in turn before
+     * it switches to small ones.  The peer is known to be alive, so halve the wait. */
+    if (request.full_segments && peer_answers(link->to))
         request.response_timeout_ms /= 2;
     return http_client_start(endpoint->base, &request, done, arg);
 }
@@ -606,7 +659,9 @@ struct http_client *link_greet(struct link *link, unsigned key, uint64_t ticket,
     return post_envelope(link, key, upgrade, done, arg);
 }
 
-/* A dial may take seconds to fail, so a peer that had to call back before is asked at once. */
+/* Starts to connect to the peer.  If earlier only the peer was able to open a connection
+ * (`one_way`), also asks the peer to do so right away, because this node's attempt may take seconds
+ * to fail. */
 static void connect_link(struct link *link)
 {
     link->tls_generation = endpoint_tls_generation(link->endpoint);
@@ -617,7 +672,7 @@ static void connect_link(struct link *link)
         ask_for_call(link);
 }
 
-/* ---- connections that the peer has opened */
+/* ---- Sending on a connection that the peer has opened (inbound.h) */
 
 uint64_t link_ticket(struct link *link)
 {
@@ -642,9 +697,12 @@ void link_adopt(struct link *link, struct http_request *request, uint64_t proces
     become_open(link);
 }
 
-/* If any node answers at the peer's address, the link gives up the connection that the peer has
- * opened, and dials again; that greeting shows which node it is.  The exception is a copy of the
- * incumbent, which must not take the link away from the incumbent. */
+/* While the link uses a connection that the peer opened, it keeps testing the peer's address.  This
+ * callback handles the result of such a test.
+ *
+ * If any node answers, clearing `one_way` makes the link connect by itself again, which then
+ * verifies the node's identity.  But a second process with the peer's id does not count, because it
+ * must not take the link away from the process that is connected. */
 static void on_probed(void *arg, const struct http_client_response *response)
 {
     struct link *link = arg;
@@ -661,10 +719,14 @@ static void on_probed(void *arg, const struct http_client_response *response)
     }
 }
 
-/* ---- scheduling */
+/* ---- Timers and flushing */
 
-/* Certificates or keys have changed; or the peer may have got the first key by now; or the peer
- * has called back, and can be dialled again; or full segments arrive again. */
+/* Returns true if the open connection should be replaced by a new one.  The reasons are, in order:
+ *
+ *   - This node's certificates or keys have changed.
+ *   - The peer opened the connection, and either asks to replace it or can now be reached.
+ *   - The connection should switch between small and full-size TCP segments.
+ *   - The connection uses a fallback cluster key, and the peer may have the first key by now. */
 static bool must_renew(struct link *link)
 {
     if (link->state != LINK_OPEN)
@@ -692,7 +754,9 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
         fail_unreachable(link, "response", "no response: timed out");
     } else {
         ping(link);
-        if (link->tunnel != NULL && link->probe == NULL) /* with each cluster key in turn */
+        /* The peer opened this connection, so test whether this node can connect to the peer by
+         * now.  Each test uses the next cluster key. */
+        if (link->tunnel != NULL && link->probe == NULL)
             link->probe = post_envelope(link, link->ticks++, "", on_probed, link);
     }
 }
@@ -713,7 +777,9 @@ void link_flush(struct link *link)
 {
     if (!link->endpoint->started)
         return;
-    /* Greetings carry the claims that end a contest, so they continue without frames to send. */
+    /* If the peer talks to another process with this node's id, keep reconnecting even with nothing
+     * to send.  The connection requests carry the signed claims that decide which process stops
+     * (claim.h). */
     bool must_greet = link->lane == LANE_CONTROL && link->to->contests_this_process;
     if (link->state == LINK_CLOSED && (link->queue.n > 0 || is_on_trial(link) || must_greet)) {
         connect_link(link);

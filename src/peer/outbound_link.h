@@ -1,8 +1,9 @@
-/* outbound_link.h - sends frames to one peer, on one lane.
+/* outbound_link.h - a link queues frames (encoded messages) for one peer, and sends them over one
+ * connection.  Each peer has two links, one for control messages and one for bulk data (enum lane).
  *
- * Each lane is a connection of this node's own, made when there is something to send and kept from
- * then on.  Replies are sent the same way: no frames come back on it.  If this node cannot dial the
- * peer, the peer opens that connection (inbound.h), and the link is OPEN from then on.
+ * A link connects when it first has something to send, and keeps the connection open.  No frames
+ * come back on that connection: the peer replies through its own links.  If this node cannot
+ * connect to the peer, it asks the peer to open the connection (inbound.h).
  *
  *     CLOSED -> CONNECTING -> OPEN -> RENEWING -> CLOSED       (new certificates or keys)
  *                   |          |
@@ -25,11 +26,15 @@
 struct bufferevent;
 
 enum link_state {
-    LINK_CLOSED,     /* no connection */
-    LINK_CONNECTING, /* until the response to the greeting, or the peer's call */
-    LINK_OPEN,       /* bodies may leave */
-    LINK_RENEWING,   /* all of them have left; the peer closes, and a new connection is made */
-    LINK_BACKOFF     /* after a failure */
+    LINK_CLOSED, /* The link connects as soon as it has something to send. */
+    /* The link waits for the response to its HTTP upgrade request, or for the peer to open the
+     * connection. */
+    LINK_CONNECTING,
+    LINK_OPEN, /* The peer has accepted the connection, so messages may be sent. */
+    /* The link has stopped sending, in order to replace the connection.  It waits until the peer
+     * has read everything and closes. */
+    LINK_RENEWING,
+    LINK_BACKOFF /* The link waits after a failure before it connects again. */
 };
 
 struct link {
@@ -37,31 +42,56 @@ struct link {
     struct address *to;
     enum lane lane;
     enum link_state state;
-    struct http_client *greeting; /* CONNECTING */
-    struct bufferevent *bev;      /* OPEN and RENEWING */
-    struct http_tunnel *tunnel;   /* owns `bev` if the peer has called back */
-    uint64_t process;             /* of the peer, at the other end of `bev` */
-    struct http_client *probe;    /* tests meanwhile whether the peer can be dialled */
-    uint64_t ticket;              /* that a call back must present; 0: none is wanted */
-    bool one_way;                 /* the peer has called back, and no dial has worked since */
-    bool outdated;                /* the peer has asked to renew the connection */
-    struct event *timer;          /* the state's deadline; OPEN: the next ping */
-    uint32_t pings;               /* sent since the peer last answered */
-    uint32_t backoff_ms;          /* of the next failure */
-    unsigned tls_generation; /* of the certificates or keys that the connection was made with */
-    unsigned key;            /* the index of the cluster key */
-    uint32_t ticks;          /* of the timer since it was opened; each probe tries the next key */
-    bool full_segments;      /* of the connection (path_check.h) */
-    bool padded;             /* the peer has not confirmed the last padding yet */
+    /* The HTTP upgrade request that is under way in LINK_CONNECTING, or NULL. */
+    struct http_client *greeting;
+    /* The connection in the states LINK_OPEN and LINK_RENEWING, and NULL otherwise. */
+    struct bufferevent *bev;
+    /* Owns `bev` if the peer opened the connection.  It is NULL if this node opened it. */
+    struct http_tunnel *tunnel;
+    uint64_t process; /* The random number of the peer's process at the other end of `bev`. */
+    /* While the link uses a connection that the peer opened, this request tests whether this node
+     * can connect to the peer again. */
+    struct http_client *probe;
+    /* The random number that the peer must present when it opens a connection for this link, or 0
+     * if the peer was not asked to. */
+    uint64_t ticket;
+    /* True if the peer had to open the connection, and this node has not reached the peer's address
+     * since. */
+    bool one_way;
+    bool outdated; /* True if the peer has asked this node to replace the connection. */
+    /* In LINK_OPEN, fires when the next ping is due.  In other states, fires when the state times
+     * out. */
+    struct event *timer;
+    uint32_t pings;      /* The number of pings sent since the peer last answered. */
+    uint32_t backoff_ms; /* How long the link will wait after its next failure. */
+    /* The value of endpoint_tls_generation when the connection was made.  It reveals a change of
+     * certificates or keys. */
+    unsigned tls_generation;
+    unsigned key; /* Which of this node's cluster keys the TLS handshake uses, counted from 0. */
+    /* Counts ping intervals since the connection was opened, to time the retry of the first cluster
+     * key.  It also selects the key for each `probe`. */
+    uint32_t ticks;
+    /* True if the connection uses full-size TCP segments.  Small ones get through networks that
+     * drop large packets (path_check.h). */
+    bool full_segments;
+    /* True if the link has sent padding, to test whether large messages arrive, and the peer has
+     * not confirmed it yet. */
+    bool padded;
     struct frame_queue queue;
-    struct event *linger; /* pending: the queue waits for more */
-    uint32_t linger_ms;   /* 0: it never does */
-    bool urgent;          /* do not linger this time */
-    bool overflowed;      /* frames were dropped since the last body */
-    bool lost;            /* on_unreachable is pending; the owner calls it and clears this */
+    /* This timer is pending while queued messages are delayed to form a larger batch. */
+    struct event *linger;
+    uint32_t linger_ms; /* How long messages may be delayed for batching.  0 turns the delay off. */
+    bool urgent; /* True if the queued messages must be sent without the delay for batching. */
+    /* True if the queue has dropped messages since the link last sent any.  The node is notified
+     * only of the first drop. */
+    bool overflowed;
+    /* True if messages may have been lost, and the node has not been notified yet.  transport.c
+     * calls on_unreachable and clears the flag. */
+    bool lost;
 };
 
-/* A peer's address, shared by its links. */
+/* The state that the two links to one peer share: the peer's address, and what is known about
+ * reaching it. */
 struct address {
     raft_id id;
     char text[ADDRESS_MAX + 1];
@@ -69,43 +99,61 @@ struct address {
     struct http_client_hint hint;
     const struct link *control;
     struct path path;
-    struct link_failure failure; /* the last one, until a greeting is accepted */
-    bool reachable;              /* as last logged */
+    /* The last failure to reach the peer.  It is cleared when a connection that this node opens is
+     * accepted. */
+    struct link_failure failure;
+    bool reachable; /* True if the last log line about this peer said that it is reachable. */
     char logged_why[sizeof((struct link_failure *)0)->why];
     uint64_t unreachable_logged_ms, refused_logged_ms;
     struct incumbent incumbent;
-    bool was_greeted; /* a greeting has ended, with or without a response */
-    /* By its last response, the peer talks to another process with this node's id. */
+    /* True once an attempt to connect to the peer has finished, with or without a response. */
+    bool was_greeted;
+    /* True if the peer's last response said that it is connected to another process with this
+     * node's id. */
     bool contests_this_process;
-    /* For inbound.c, which clears them: */
-    bool needs_call;              /* this node should ask the peer to call back */
-    uint64_t call_tickets[LANES]; /* the peer has asked this node to; 0: it has not */
+    /* True if this node cannot connect, and should ask the peer to open the connection.
+     * call_back_run sends the request and clears the flag. */
+    bool needs_call;
+    /* For each lane, the ticket with which the peer has asked this node to open a connection, or 0.
+     * call_back_run connects and clears the ticket. */
+    uint64_t call_tickets[LANES];
 };
 
 void link_init(struct link *link, struct endpoint *endpoint, struct address *to, enum lane lane);
 void link_fini(struct link *link);
-/* Queues a frame and takes its reference; an urgent one does not linger. */
+/* Queues `frame`, and takes over the caller's reference to it.  An `urgent` frame is not delayed
+ * for batching. */
 void link_push(struct link *link, struct blob *frame, bool urgent);
-/* Sends what is queued, or connects, unless the queue lingers or the link is backing off. */
+/* Sends the queued frames, or starts to connect if the link is closed.  Does nothing while the
+ * frames are delayed for batching, or while the link waits after a failure. */
 void link_flush(struct link *link);
-/* Sets how long small amounts of data may be delayed; 0 flushes the queue now. */
+/* Sets how long small amounts of data may be delayed to form larger batches.  0 sends the queued
+ * frames now. */
 void link_linger(struct link *link, uint32_t ms);
-/* The bytes that are queued, or in the connection's buffer. */
+/* Returns the number of unsent bytes in the link's queue and in the connection's output buffer. */
 uint64_t link_backlog(const struct link *link);
-/* Ends a backoff early: the peer was heard from. */
+/* Lets the link reconnect without waiting for its backoff to end.  Call when the peer has shown
+ * that it is up. */
 void link_end_backoff(struct link *link);
-/* Closes the connection, for example because the address has changed. */
+/* Closes the connection and resets the backoff, for example because the peer's address has changed.
+ * Queued frames are kept. */
 void link_reset(struct link *link);
 
-/* Greets the link's peer with the cluster key of this index.  With a ticket, it calls back. */
+/* Starts the HTTP upgrade request that opens a connection to the link's peer, and calls `done` with
+ * the response.  `key` is the index of the cluster key to use.  `ticket` is 0, unless the peer has
+ * asked for this connection and supplied a ticket. */
 struct http_client *link_greet(struct link *link, unsigned key, uint64_t ticket,
                                http_client_fn *done, void *arg);
-/* True: the greeting has failed, and should be repeated with the next key, now in `key`. */
+/* Returns true if a request failed in the TLS handshake, and this node has another cluster key to
+ * try.  `*key` is then the index of that key. */
 bool link_next_key(const struct link *link, const struct http_client_response *response,
                    unsigned *key);
-/* The ticket with which the peer may call back; 0 while the link has a connection. */
+/* Returns the random number that the peer must present when it opens a connection for this link.
+ * Draws the number if necessary.  Returns 0 while the link has a connection. */
 uint64_t link_ticket(struct link *link);
-/* Answers a call back that has presented the link's ticket, and sends on its connection. */
+/* Accepts a connection that the peer has opened for this link, and sends on it from now on.  The
+ * caller must have checked the ticket in `request`.  `process` is the random number of the peer's
+ * process. */
 void link_adopt(struct link *link, struct http_request *request, uint64_t process);
 
 #endif

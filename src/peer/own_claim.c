@@ -1,4 +1,5 @@
-/* own_claim.c - signs this process's claims, and acts on those of a copy. */
+/* own_claim.c - signs this process's claims, and checks the claims of a process that runs on a copy
+ * of the same data directory.  claim.h explains how the claims decide which process stops. */
 #include "own_claim.h"
 
 #include <holdfast/clock.h>

@@ -1,5 +1,5 @@
-/* own_claim.h - this process's side of the exchange of claims (claim.h): it signs its own claims,
- * and checks those of a rival. */
+/* own_claim.h - if two processes run on copies of one data directory, they exchange signed claims
+ * to decide which one stops (claim.h).  This module is this process's side of the exchange. */
 #ifndef PEER_OWN_CLAIM_H
 #define PEER_OWN_CLAIM_H
 
@@ -9,22 +9,28 @@
 #include <holdfast/raft.h>
 
 struct own_claim {
-    uint64_t process; /* the random number of this process; never 0 */
+    uint64_t process; /* The random number that identifies this process.  It is never 0. */
     uint64_t started_ms;
-    bool may_send;  /* the hold after the start is over (start_hold.h) */
-    uint64_t rival; /* the latest proven copy that this process outranks; 0: none */
+    /* False just after the start, while the process waits to learn whether it is a copy of a
+     * running member (start_hold.h). */
+    bool may_send;
+    /* The number of the last process that proved to be a copy of this one but ranked lower, or 0.
+     * This process sends its claim against that copy with each new connection. */
+    uint64_t rival;
 };
 
-/* Draws the number.  The caller must already hold the lock of the data directory. */
+/* Draws this process's random number.  The caller must already hold the lock of the data directory,
+ * so that no earlier process on the same directory can have seen the number. */
 void own_claim_init(struct own_claim *own);
 
-/* Signs a claim against the process `rival`.  False if `rival` is 0, or the node has no key yet. */
+/* Writes to `out` this process's signed claim against the process with the number `rival`.  Returns
+ * false if `rival` is 0, or if the data directory has no secret key yet. */
 bool own_claim_against(const struct own_claim *own, const struct network_events *node,
                        uint64_t rival, struct claim *out);
 
-/* Checks a claim that `peer` has delivered, and ignores it unless it proves that a copy runs.
- * Calls the node's on_outranked if the copy ranks higher; otherwise the copy becomes `own->rival`.
- */
+/* Handles a claim that `peer` has relayed.  Ignores the claim unless it proves that a copy of this
+ * process is running.  If the copy ranks higher, calls the node's on_outranked, which stops the
+ * node.  Otherwise remembers the copy in `own->rival`. */
 void own_claim_on_rival(struct own_claim *own, const struct network_events *node, raft_id peer,
                         const struct claim *claim);
 

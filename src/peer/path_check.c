@@ -1,5 +1,8 @@
-/* path_check.c - tracks the state of a path, and sends a large request in full segments.  The peer
- * reads the whole body before it rejects the request, so any response proves that they arrive. */
+/* path_check.c - tracks whether large packets reach a peer.  path_check.h has the states.
+ *
+ * To test the network, this file posts a large dummy request in full-size TCP segments.  The peer
+ * reads the whole request before it rejects it, so any response proves that large packets
+ * arrive. */
 #include "path_check.h"
 
 #include "frame_body.h"

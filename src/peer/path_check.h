@@ -1,48 +1,62 @@
-/* path_check.h - finds out which packets reach a peer whose bulk connection has stalled.
+/* path_check.h - detects and works around a network that drops large packets on the way to a peer.
  *
- * A VPN or an overlay with a wrong MTU silently drops large packets.  Heartbeats arrive, and a
- * connection with entries stalls for ever.  Small TCP segments avoid that, so the bulk lane uses
- * them after a stall, and sends padding that the peer confirms.  Requests on connections of their
- * own then show whether small segments are still needed:
+ * A VPN or an overlay network with a wrong MTU silently drops large packets.  Heartbeats still
+ * arrive, but the bulk connection, which carries log entries, stalls for ever.  So after a stall
+ * the bulk connection reconnects with small TCP segments.  It then sends padding, a block of filler
+ * that the peer confirms, to show that large messages arrive again.  Test requests on separate
+ * connections then show whether full-size segments get through:
  *
  *          stall            the padding arrives         full segments do not
  *     OK --------> BLOCKED ---------------------> SUSPECT ------------------> NARROW
  *      ^                                             |  full segments arrive     |
  *      +---------------------------------------------+---------------------------+
  *
- * Another stall leads to BLOCKED from any state.  A filter may pass the padding and stop the
- * entries behind it, so the lane is on trial until it has carried padding with each ping for one
- * timeout.  If it stalls on trial, it stays BLOCKED until it passes a whole trial. */
+ * Another stall leads to BLOCKED from any state.  A firewall may pass one padding and still block
+ * the entries behind it.  So each stall starts a trial, during which the connection sends padding
+ * with each ping for one timeout.  If the connection stalls again during the trial, the state stays
+ * BLOCKED until a whole trial succeeds. */
 #ifndef PEER_PATH_CHECK_H
 #define PEER_PATH_CHECK_H
 
 #include <holdfast/http_client.h>
 #include <holdfast/raft.h>
 
-enum { PINGS_MAX = 4 }; /* without an answer, spread over the timeout */
+/* A connection sends this many pings per response timeout, and is closed if none of them is
+ * answered. */
+enum { PINGS_MAX = 4 };
 
 enum path_state { PATH_OK, PATH_BLOCKED, PATH_SUSPECT, PATH_NARROW };
 
 struct path {
-    raft_id peer; /* for the log */
+    raft_id peer; /* The peer's id, which is only used in log lines. */
     enum path_state state;
     uint64_t blocked_since_ms;
-    uint32_t paddings_due;     /* until the trial ends; 0: there is none */
-    bool failed_trial;         /* BLOCKED: one padding is not enough */
-    struct http_client *check; /* NULL: none is under way */
+    /* How many more blocks of padding the peer must confirm before the connection is trusted again
+     * after a stall.  It is 0 if no such trial is running. */
+    uint32_t paddings_due;
+    /* True if the connection stalled again although it used small segments.  Leaving PATH_BLOCKED
+     * then takes all the paddings of a trial, not just the first. */
+    bool failed_trial;
+    struct http_client *check; /* The request that is testing full-size segments, or NULL. */
 };
 
-/* `despite_cure`: the connection was open, and had small segments. */
+/* Records that the bulk connection has stalled, and enters PATH_BLOCKED.  `despite_cure` is true if
+ * the connection was established and already used small TCP segments. */
 void path_on_stall(struct path *path, bool despite_cure);
-/* The peer has confirmed a padding. */
+/* Records that the peer has confirmed a block of padding, which shows that large messages
+ * arrive. */
 void path_on_padding(struct path *path);
-/* The peer is silent or has moved, so the size of packets explains nothing.  Frees the check. */
+/* Call when the control connection to the peer closes.  If the peer is down or has moved, a stall
+ * says nothing about packet sizes.  So this function leaves PATH_BLOCKED, and cancels a running
+ * test request. */
 void path_on_peer_lost(struct path *path);
-/* Starts the next check, if one is needed.  `request` says how to reach the peer. */
+/* In PATH_SUSPECT and PATH_NARROW, starts a request that tests whether full-size segments reach the
+ * peer, unless one is running.  `request` supplies the peer's address, the TLS settings and the
+ * timeouts. */
 void path_check(struct path *path, struct event_base *base, struct http_client_request request);
 
-/* The kernel has timed out on a segment of this connection, and nothing was acknowledged since.  A
- * thin link or a paused peer does not cause that. */
+/* Returns true if the kernel is retransmitting a TCP segment of this connection after a timeout.
+ * That indicates packet loss: a slow link or a paused peer causes no retransmissions. */
 bool path_loses_segments(struct bufferevent *connection);
 
 #endif

@@ -1,5 +1,6 @@
-/* peer_table.c - maps peer ids to their addresses and outbound links.  A removed peer is freed
- * only at the end of the loop iteration, since one of its links may be running. */
+/* peer_table.c - adds, finds and removes peers.  A removed peer is freed only at the end of the
+ * event loop's iteration, because the removal may happen inside a callback of one of its
+ * connections. */
 #include "peer_table.h"
 
 #include <holdfast/address.h>

@@ -1,4 +1,4 @@
-/* peer_table.h - the table of peers. */
+/* peer_table.h - maps the id of each known peer to its address and its outgoing connections. */
 #ifndef PEER_PEER_TABLE_H
 #define PEER_PEER_TABLE_H
 
@@ -9,10 +9,13 @@
 #include <holdfast/peer.h>
 #include <holdfast/raft.h>
 
-/* This node calls a peer back (inbound.c). */
+/* An attempt to open a connection for a peer that cannot connect to this node, and has asked to be
+ * called back (inbound.h). */
 struct peer_call {
-    struct http_client *greeting; /* NULL: no call is under way */
-    struct link *link;            /* this node's own, on the same lane */
+    struct http_client *greeting; /* The HTTP request under way, or NULL if there is no attempt. */
+    /* This node's outgoing link to the same peer and on the same lane.  It supplies the address and
+     * the settings. */
+    struct link *link;
     const struct peer_table *peers;
     uint64_t ticket;
     unsigned key, tls_generation;
@@ -22,24 +25,32 @@ struct peer_links {
     struct address address;
     struct link links[LANES];
     struct peer_call calls[LANES];
-    uint64_t partial_read_ms; /* when a part of a body last arrived from it; 0: never */
+    /* When an incomplete batch of messages from this peer was last read, or 0 if that never
+     * happened. */
+    uint64_t partial_read_ms;
     struct peer_links *next_gone;
 };
 
-/* Members, and as many that were members until lately or are not in the configuration yet. */
+/* The table has room for all members, and for as many nodes that were recently removed or are about
+ * to join. */
 enum { PEER_TABLE_MAX = 2 * MEMBERS_MAX };
 
 struct peer_table {
     uint32_t n;
     struct peer_links *at[PEER_TABLE_MAX];
-    struct peer_links *gone; /* forgotten, to be freed at the end of the loop iteration */
+    /* A list of removed peers, which peer_table_free_gone frees at the end of the loop
+     * iteration. */
+    struct peer_links *gone;
 };
 
-struct peer_links *peer_table_find(const struct peer_table *peers, raft_id id); /* NULL: unknown */
-/* Adds a peer or changes its address (host:port). */
+/* Returns NULL if the peer is unknown. */
+struct peer_links *peer_table_find(const struct peer_table *peers, raft_id id);
+/* Adds a peer, or changes its address (host:port).  A change closes the outgoing connections.  An
+ * invalid address is logged and ignored. */
 void peer_table_set(struct peer_table *peers, struct endpoint *endpoint, raft_id id,
                     const char *address);
-/* The peer's links stay valid until peer_table_free_gone, because a link may be the caller. */
+/* Removes a peer from the table.  Its memory stays valid until peer_table_free_gone, because the
+ * caller may be running inside a callback of one of the peer's connections. */
 void peer_table_forget(struct peer_table *peers, raft_id id);
 void peer_table_free_gone(struct peer_table *peers);
 void peer_table_fini(struct peer_table *peers);

@@ -1,4 +1,5 @@
-/* start_hold.c - decides when a new process may begin to send frames. */
+/* start_hold.c - decides when a process that has just started may begin to send messages.
+ * start_hold.h explains why it waits. */
 #include "start_hold.h"
 
 #include "outbound_link.h"
@@ -8,11 +9,11 @@
 #include <holdfast/peer.h>
 
 enum {
-    /* Time for one round trip to a member on another continent.  A start is delayed this long if a
-     * member's machine is down and does not answer at all. */
+    /* How long to wait for a TCP connection to each peer, which allows one round trip to another
+     * continent.  A start is delayed this long if a member's machine is down. */
     CONNECT_MS = 500,
-    /* A greeting needs up to four round trips with TLS.  A start is delayed this long if a member
-     * accepts the connection, but hangs. */
+    /* How long to wait for a connected peer's first response, which takes up to four round trips
+     * with TLS.  A start is delayed this long if a member accepts the connection but hangs. */
     FIRST_ANSWER_MS = 4 * CONNECT_MS,
     CHECK_MS = 50,
 };
@@ -30,8 +31,9 @@ static bool awaits_first_answer(const struct peer_links *peer, uint64_t age_ms)
 static bool must_hold(const struct endpoint *endpoint, const struct peer_table *peers)
 {
     uint64_t age_ms = clock_monotonic_ms() - endpoint->started_ms;
-    /* An honest member gives up on a silent incumbent after one timeout.  A second one leaves time
-     * for the next greeting. */
+    /* A peer may report that it is still connected to another process with this node's id.  If that
+     * process is dead, the peer drops it after one timeout.  So wait up to two timeouts, which
+     * leaves time to reconnect afterwards. */
     uint64_t contest_ms = 2 * (uint64_t)endpoint->config.response_timeout_ms;
     for (uint32_t i = 0; i < peers->n; i++) {
         const struct peer_links *peer = peers->at[i];

@@ -1,5 +1,9 @@
-/* transport.c - the peer links as a network (peer.h): a server for what peers send, a link to each
- * peer, and the end of the loop iteration, at which queued frames leave. */
+/* transport.c - implements struct network (peer.h) with TCP connections.
+ *
+ * An HTTP server receives the peers' messages (inbound.c), and two outgoing links per peer send
+ * this node's messages (outbound_link.c).  Sending only queues a message.  on_iteration_end flushes
+ * all queues at the end of the event loop's iteration, so that the messages of one iteration share
+ * one write. */
 #include "transport.h"
 #include "frame_body.h"
 #include "inbound.h"
@@ -27,7 +31,9 @@
 
 enum {
     SERVER_CONNECTIONS_MAX = 256,
-    SERVER_EVICT_AFTER_MS = 600, /* a peer sends its greeting right after connecting */
+    /* When the server is full, it may close a connection that has been silent for this long.  A
+     * real peer sends its request right after connecting. */
+    SERVER_EVICT_AFTER_MS = 600,
     SERVER_HEADERS_MAX = 8 * 1024,
     SERVER_HEADERS_TIMEOUT_MS = 5000,
     SERVER_IDLE_TIMEOUT_MS = 600 * 1000,
@@ -66,7 +72,7 @@ static void on_iteration_end(evutil_socket_t fd, short what, void *arg)
     call_back_run(&transport->endpoint, &transport->peers);
 }
 
-/* ---- struct network_ops */
+/* ---- The functions of struct network_ops */
 
 static struct transport *transport_of(struct network *network)
 {
@@ -126,7 +132,8 @@ static void get_status(struct network *network, raft_id id, struct link_status *
     if (peer->address.path.state == PATH_BLOCKED)
         out->blocked_ms = clock_monotonic_ms() - peer->address.path.blocked_since_ms;
     out->narrow = peer->address.path.state == PATH_NARROW;
-    /* The control lane is always in use, so its failure is never out of date. */
+    /* Judge by the control connection.  It always has messages to send, so it keeps reconnecting,
+     * and the recorded failure is current. */
     const struct link *control = &peer->links[LANE_CONTROL];
     peer->address.failure.calls_back = control->tunnel != NULL;
     if ((control->state != LINK_OPEN || control->one_way) && peer->address.failure.step != NULL)
@@ -140,7 +147,7 @@ static const struct network_ops ops = { .send = send_frame,
                                         .forget_peer = forget_peer,
                                         .status = get_status };
 
-/* ---- setup and teardown */
+/* ---- Setup and teardown */
 
 enum err transport_new(struct event_base *base, const struct transport_config *config,
                        const char *raft_addr, struct transport **out, char *message)

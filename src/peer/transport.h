@@ -1,4 +1,5 @@
-/* transport.h - the state of the peer links; its functions are in holdfast/peer.h. */
+/* transport.h - defines struct transport, for transport.c and the tests.  holdfast/peer.h declares
+ * its functions. */
 #ifndef PEER_TRANSPORT_H
 #define PEER_TRANSPORT_H
 
@@ -9,11 +10,15 @@
 #include <holdfast/peer.h>
 
 struct transport {
-    struct network network; /* the first member */
+    /* This must be the first member, because transport_of casts a pointer to it back to the
+     * transport. */
+    struct network network;
     struct endpoint endpoint;
     struct peer_table peers;
     struct http_server *server;
-    http_handler_fn *handler; /* of requests that are not for the peer links; or NULL */
+    /* Handles the HTTP requests on the raft port that do not carry peer messages.  It may be
+     * NULL. */
+    http_handler_fn *handler;
     void *handler_arg;
 };
 

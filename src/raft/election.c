@@ -1,26 +1,34 @@
-/* election.c - campaigning, and granting or refusing votes: §5.2, §5.4.1, PreVote (thesis 9.6) and
- * leader stickiness (thesis 4.2.3). */
+/* election.c - starts elections, answers vote requests and counts votes (paper §5.2, §5.4.1).
+ *
+ * Two extensions keep a server with a bad connection from deposing a healthy leader.  With PreVote,
+ * a server raises its term only after a majority has said that it would vote for the server (thesis
+ * 9.6).  With leader stickiness, a server that has recently heard from a leader grants no votes
+ * (thesis 4.2.3). */
 #include "raft_state.h"
 #include "raft_terms.h"
 
 #include <holdfast/raft.h>
 
-/* Learners and servers that are not members never campaign.  In a joint configuration "any server
- * from either configuration may serve as leader", §6.  A server that is being removed may be the
- * only one that holds the entry which removes it.  Then no other server can be elected, so it
- * campaigns, without a vote of its own, until that entry is committed (thesis 4.2.2, figure
- * 4.6). */
+/* Learners and non-members never campaign.  In a joint configuration, "any server from either
+ * configuration may serve as leader" (paper §6).
+ *
+ * A server that is being removed is an exception.  It may be the only one that holds the entry
+ * which removes it, and then no other server can be elected.  So it campaigns until that entry is
+ * committed, without counting its own vote (thesis 4.2.2, figure 4.6). */
 bool may_campaign(const struct raft *r)
 {
-    if (r->stateless || r->config.witness) /* the former does not know the voters */
+    /* A server that has lost its state does not know the voters, and a witness has no log to lead
+     * with. */
+    if (r->stateless || r->config.witness)
         return false;
     bool may = slot_is_voter(r, r->self) || members_leaving(r);
     return may && !members_have_other_incarnation(r, r->config.self, r->config.incarnation) &&
            !r->stalled && r->term < RAFT_NUMBER_MAX && r->log.last < RAFT_NUMBER_MAX;
 }
 
-/* The only voter need not wait.  But until the change that made it the only voter is committed, the
- * leader of that change may still lead and serve reads under its lease. */
+/* The only voter of a cluster need not wait for its election timeout, provided that its
+ * configuration is committed.  Before that, the leader that removed the other voters may still be
+ * serving reads under its lease. */
 bool election_due(const struct raft *r)
 {
     return r->now >= election_deadline(r) ||
@@ -44,8 +52,8 @@ static void request_votes(struct raft *r, bool pre, bool transfer)
 
 void campaign(struct raft *r, bool transfer)
 {
-    /* In a transfer the leader itself asks for the election, so a pre-vote is pointless (thesis 9.6
-     * with 3.10). */
+    /* In a leadership transfer the leader itself asks for the election, so a pre-vote is pointless
+     * (thesis 9.6 and 3.10). */
     if (r->config.pre_vote && !transfer && !raft_is_only_voter(r)) {
         become_precandidate(r);
         request_votes(r, true, false);
@@ -55,8 +63,8 @@ void campaign(struct raft *r, bool transfer)
     }
 }
 
-/* "If election timeout elapses without receiving AppendEntries RPC from current leader or
- * granting vote to candidate: convert to candidate", Figure 2. */
+/* Implements this rule of the paper's Figure 2: "If election timeout elapses without receiving
+ * AppendEntries RPC from current leader or granting vote to candidate: convert to candidate". */
 void election_tick(struct raft *r)
 {
     if (!election_due(r))
@@ -67,34 +75,40 @@ void election_tick(struct raft *r)
         r->leader = 0;
         election_timer_reset(r, WAIT_FOR_NETWORK);
     } else if (r->role == RAFT_CANDIDATE && !r->granted[r->self]) {
-        /* This server's vote is not durable yet, so no vote was requested.  Another term would only
-         * queue behind the write, and with a disk slower than the timeout no election would end. */
+        /* The candidate's own vote is not on disk yet, so its vote requests have not been sent.
+         * Keep waiting: the write for a new term would only queue behind this one, and on a disk
+         * slower than the timeout no election would ever finish. */
         election_timer_reset(r, WAIT_FOR_VOTES);
     } else {
         campaign(r, false);
     }
 }
 
-/* "heard from a current leader within the minimum election timeout", thesis 4.2.3.  Neither a
- * higher term nor a restart cancels the promise, because that leader may be serving reads that
- * rely on it (thesis 6.4.1). */
+/* Returns true if this server leads, or has "heard from a current leader within the minimum
+ * election timeout" (thesis 4.2.3).  The server then refuses to vote.  Neither a higher term nor a
+ * restart ends that period early, because the leader may be serving lease reads that rely on it
+ * (thesis 6.4.1). */
 static bool leader_is_alive(const struct raft *r)
 {
     return r->role == RAFT_LEADER || r->now < r->promised_until;
 }
 
-/* "candidate's log is at least as up-to-date as receiver's log", §5.4.1.  A witness's log ends
- * at its mark (its rule 1). */
+/* Returns true if the "candidate's log is at least as up-to-date as receiver's log" (paper §5.4.1).
+ * A witness has no log, and compares with the last position that a leader reported to it (rule 1 in
+ * docs/internals/WITNESS.md). */
 static bool up_to_date(const struct raft *r, const struct raft_msg *msg)
 {
     struct raft_position candidate = { msg->vote.last, msg->vote.last_term };
     return !raft_is_before(candidate, raft_last_position(r));
 }
 
-/* "votedFor is null or candidateId".  If this term's leader is known, another vote can only
- * disturb. During bootstrap a vote is granted once: the candidate may have led this term, lost its
- * disk, and ask again with an empty one.  After bootstrap its empty log disqualifies it
- * (§5.4.1). */
+/* Implements "votedFor is null or candidateId" (paper, Figure 2), with two restrictions.
+ *
+ * A server that already knows this term's leader casts no new vote, which could only disturb.
+ *
+ * In a new cluster with an empty log, a vote is not repeated for the same candidate.  The candidate
+ * may have led this term, lost its disk, and now be asking again.  Once the voters have entries,
+ * such a candidate is refused anyway because its log is empty (§5.4.1). */
 static bool may_vote(const struct raft *r, raft_id candidate)
 {
     if (r->vote == candidate)
@@ -102,9 +116,10 @@ static bool may_vote(const struct raft *r, raft_id candidate)
     return r->vote == 0 && r->leader == 0;
 }
 
-/* Between distant servers, requests for pre-votes often cross.  If both were granted, the votes
- * would split, so the lower id wins a tie.  This lasts one round trip, at most half of the wait: a
- * server that cannot be elected does not block the others. */
+/* Returns true if this server should refuse a rival's pre-vote because it is asking for pre-votes
+ * itself.  Between distant servers, such requests often cross.  If both were granted, the real
+ * votes would split, so with equal logs the lower id wins.  The precedence lasts only one round
+ * trip, so that a server which cannot be elected does not block the others. */
 static bool has_precedence(const struct raft *r, const struct raft_msg *msg)
 {
     return r->role == RAFT_PRECANDIDATE && r->now < r->timer.since + r->latency.round_trip_ms &&
@@ -112,9 +127,9 @@ static bool has_precedence(const struct raft *r, const struct raft_msg *msg)
            msg->vote.last_term == terms_last(&r->log) && msg->vote.last == r->log.last;
 }
 
-/* Thesis 9.6: answers as in an election, and changes nothing.  A refusal carries this server's
- * term, so that a candidate whose term is too low catches up and is not refused for ever
- * (canonical/raft #281, openraft #1796). */
+/* Answers a pre-vote like a real vote request, but changes no state (thesis 9.6).  A refusal
+ * carries this server's term.  Otherwise a candidate whose term is too low would never catch up,
+ * and would be refused for ever (issues canonical/raft #281 and openraft #1796). */
 static void on_pre_vote(struct raft *r, const struct raft_msg *msg)
 {
     bool in_time = msg->term > r->term || (msg->term == r->term && may_vote(r, msg->from));
@@ -127,8 +142,9 @@ static void on_pre_vote(struct raft *r, const struct raft_msg *msg)
     reply->vote_reply.candidate = msg->incarnation;
 }
 
-/* Figure 2, RequestVote RPC.  Whether the two are members of this server's configuration does not
- * matter: the candidate may know a later configuration, and need this vote (thesis 4.1; B12). */
+/* Implements the RequestVote RPC of the paper's Figure 2.  A server votes even if its own
+ * configuration lacks the candidate or itself.  The candidate may know a later configuration in
+ * which it needs this vote (thesis 4.1; known bug B12 in docs/internals/TESTING.md). */
 void on_vote(struct raft *r, const struct raft_msg *msg)
 {
     if (r->config.witness)
@@ -137,8 +153,9 @@ void on_vote(struct raft *r, const struct raft_msg *msg)
         on_pre_vote(r, msg);
         return;
     }
-    /* Thesis 4.2.3: "it does not update its term or grant its vote".  Only with the quorum check:
-     * else a leader that no follower answers would be protected for ever. */
+    /* A server that has recently heard from a leader "does not update its term or grant its vote"
+     * (thesis 4.2.3).  This rule needs `check_quorum`.  Without that check, a leader that receives
+     * no replies would never step down, and its heartbeats would block elections for ever. */
     if (msg->term >= r->term && r->config.check_quorum && !msg->vote.transfer &&
         leader_is_alive(r)) {
         raft_emit(r, RAFT_TRACE_IGNORED, msg->type, msg->from, msg->term, r->term);
@@ -150,8 +167,9 @@ void on_vote(struct raft *r, const struct raft_msg *msg)
     bool granted = msg->term == r->term && may_vote(r, msg->from) && up_to_date(r, msg);
     if (granted)
         r->vote = msg->from;
-    /* A deposed leader's new timer must outlast the election (§5.6), even if it refuses.  With slow
-     * disks it would otherwise depose the winner, which would then do the same. */
+    /* A leader that this request has deposed also waits long enough for a whole election, even if
+     * it refuses its vote (paper §5.6).  With slow disks it would otherwise time out and depose the
+     * winner, which would then do the same in turn. */
     if (granted || deposed)
         election_timer_reset(r, WAIT_FOR_VOTES);
     raft_emit(r, RAFT_TRACE_VOTE, msg->from, msg->term, granted, 0);
@@ -161,24 +179,27 @@ void on_vote(struct raft *r, const struct raft_msg *msg)
     reply->vote_reply.candidate = msg->incarnation;
 }
 
-/* A candidate that lost its disk can reach the same term again.  A late vote for
- * the log that it had then is no vote for the log that it has now (§5.4.1). */
+/* Returns true if the vote was requested from another data directory than this server has now.  A
+ * candidate that lost its disk can reach the same term again.  A delayed vote was granted for the
+ * log that it had before, and must not count for its new log (paper §5.4.1). */
 static bool is_for_other_incarnation(const struct raft *r, const struct raft_msg *msg)
 {
     return msg->vote_reply.candidate != r->config.incarnation;
 }
 
-/* A candidate that has timed out asks for pre-votes, but still counts the votes of its term.  A
- * voter answers the pre-vote only after it has stored and sent its vote.  So the candidate waits as
- * long as the voters need, even if no measurement has shown how slow their disks are. */
+/* Returns true if votes for the current term still count.  They also count after a candidate has
+ * timed out and gone back to asking for pre-votes.  A voter answers that pre-vote only after it has
+ * stored and sent its vote.  So the election can still succeed, however slow the voters' disks
+ * are. */
 static bool awaits_votes(const struct raft *r)
 {
     return r->role == RAFT_CANDIDATE ||
            (r->role == RAFT_PRECANDIDATE && (r->granted[r->self] & GRANT_VOTE) != 0);
 }
 
-/* Counts a grant only for the election that requested it: a late pre-vote is not a vote, nor is a
- * vote of an earlier term.  receive.c has already adopted a higher term. */
+/* Counts a vote or pre-vote only for the election that requested it.  A delayed pre-vote must not
+ * count as a vote, and neither must a vote from an earlier term.  If the reply had a higher term,
+ * on_message has already adopted that term. */
 void on_vote_reply(struct raft *r, const struct raft_msg *msg)
 {
     bool pre = msg->vote_reply.pre;
@@ -190,7 +211,8 @@ void on_vote_reply(struct raft *r, const struct raft_msg *msg)
     }
     if (!pre && msg->vote_reply.witness && members_bootstrapping(r)) {
         if (r->granted_witness != 0 && r->granted_witness != msg->from)
-            return; /* no configuration has two */
+            /* Ignore the vote of a second witness, because a configuration may have only one. */
+            return;
         r->granted_witness = msg->from;
     }
     enum grant grant = pre ? GRANT_PRE_VOTE : GRANT_VOTE;
@@ -198,7 +220,9 @@ void on_vote_reply(struct raft *r, const struct raft_msg *msg)
     if (!pre)
         r->granted_incarnation[raft_slot(r, msg->from)] = msg->incarnation;
     if (msg->from == r->config.self)
-        r->timer.since = r->now; /* the requests have waited for the same write */
+        /* The candidate's own vote has just become durable, and its vote requests are sent only
+         * now.  So the wait for the replies starts now. */
+        r->timer.since = r->now;
     if (!granted_by_majority(r, grant))
         return;
     if (pre) {

@@ -1,12 +1,16 @@
-/* follower.c - what a follower does with its leader's appends and heartbeats: Figure 2,
- * AppendEntries RPC, Receiver implementation. */
+/* follower.c - handles the appends and heartbeats that a follower receives from its leader.
+ *
+ * This is the "Receiver implementation" of the AppendEntries RPC in the paper's Figure 2.  Unlike
+ * in the paper, heartbeats are separate messages.  Their replies say nothing about the log, and so
+ * need not wait until entries are on disk. */
 #include "raft_state.h"
 #include "raft_terms.h"
 
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
 
-/* "If AppendEntries RPC received from new leader: convert to follower", Figure 2, Candidates. */
+/* Implements "If AppendEntries RPC received from new leader: convert to follower" (paper, Figure 2,
+ * Candidates). */
 void follow(struct raft *r, raft_id leader)
 {
     ASSERT(r->role != RAFT_LEADER);
@@ -18,16 +22,18 @@ void follow(struct raft *r, raft_id leader)
     election_timer_reset(r, WAIT_FOR_NETWORK);
 }
 
-/* The offset of the first entry in the message that the log does not hold; n: it holds all.
- * Entries before the base of the term index count as equal: they are committed, and so the same
- * everywhere (§5.4.3). */
+/* Returns the position in `entries` of the first entry that the log lacks, or msg->append.n if the
+ * log has all of them.  Compacted entries count as present: they are committed, and so are the same
+ * on every server (paper §5.4.3). */
 static uint32_t first_new(const struct raft *r, const struct raft_msg *msg,
                           const struct raft_entry *entries)
 {
     raft_index prev = msg->append.prev;
     uint32_t i = 0;
     if (prev < r->log.base) {
-        raft_index forgotten = r->log.base - prev - 1; /* the term of base itself is known */
+        /* Skip the compacted entries except the last one, `log.base`, whose term is still known and
+         * can be compared. */
+        raft_index forgotten = r->log.base - prev - 1;
         i = forgotten < msg->append.n ? (uint32_t)forgotten : msg->append.n;
     }
     while (i < msg->append.n && prev + 1 + i <= r->log.last &&
@@ -36,8 +42,9 @@ static uint32_t first_new(const struct raft *r, const struct raft_msg *msg,
     return i;
 }
 
-/* The entry at `index` is committed here with another term than the leader's.  Of a compacted
- * entry it is only known that its term is at most the base's. */
+/* Returns true if the entry at `index` is committed on this server, and its term is not `term`.
+ * The exact term of a compacted entry is forgotten, but it cannot be higher than the term of the
+ * last compacted entry. */
 static bool differs(const struct raft *r, raft_index index, raft_term term)
 {
     return index <= r->commit &&
@@ -63,14 +70,18 @@ raft_index contradiction(const struct raft *r, const struct raft_msg *msg,
     return first <= msg->append.prev + msg->append.n && first <= settled ? first : 0;
 }
 
-/* Figure 2, 2: "Reply false if log doesn't contain an entry at prevLogIndex whose term matches
- * prevLogTerm".  The hint of §5.3: the logs can agree at most up to the last entry here that is
- * not after prev and not of a later term than the leader's there. */
+/* Implements rule 2 of AppendEntries in the paper's Figure 2: "Reply false if log doesn't contain
+ * an entry at prevLogIndex whose term matches prevLogTerm".
+ *
+ * The reply includes a hint where to retry (§5.3).  The logs can agree at most up to the last local
+ * entry whose index is at most `prev` and whose term is at most `prev_term`. */
 void append_refuse(struct raft *r, const struct raft_msg *msg)
 {
     raft_index conflict = terms_find(&r->log, msg->append.prev, msg->append.prev_term);
     if (conflict > msg->append.prev)
-        conflict = msg->append.prev; /* the term index no longer knows the terms before its base */
+        /* If `prev` is compacted here, terms_find returns a later index, which is useless as a
+         * hint. */
+        conflict = msg->append.prev;
     raft_emit(r, RAFT_TRACE_APPEND_REFUSED, msg->from, msg->append.prev, msg->append.prev_term,
               conflict);
     struct raft_msg *reply = raft_message(r, RAFT_APPEND_REPLY, msg->from);
@@ -82,17 +93,21 @@ void append_refuse(struct raft *r, const struct raft_msg *msg)
 static bool prev_matches(const struct raft *r, const struct raft_msg *msg)
 {
     raft_index prev = msg->append.prev;
-    /* Committed entries match, compacted ones too.  Uncommitted entries whose term the term index
-     * has forgotten (after thousands of terms without a commit) cannot be compared, so they are not
-     * overwritten. */
+    /* A compacted entry is normally committed, and so matches every leader's log.  The exception
+     * arises after thousands of terms without a commit, when the core has forgotten the terms of
+     * uncommitted entries.  Those cannot be compared, so refuse the append rather than overwrite
+     * them. */
     if (prev < r->log.base)
         return r->log.base <= r->commit;
     return prev <= r->log.last && terms_at(&r->log, prev) == msg->append.prev_term;
 }
 
-/* Figure 2, 3 and 4: "If an existing entry conflicts with a new one, delete the existing entry
- * and all that follow it.  Append any new entries not already in the log".  An old or repeated
- * append whose entries are all here must erase nothing: later ones may have been acknowledged. */
+/* Implements rules 3 and 4 of AppendEntries in the paper's Figure 2: "If an existing entry
+ * conflicts with a new one, delete the existing entry and all that follow it.  Append any new
+ * entries not already in the log".
+ *
+ * A delayed or repeated append whose entries are all present must erase nothing, because this
+ * server may have acknowledged later entries. */
 static void store(struct raft *r, const struct raft_msg *msg, const struct raft_entry *entries)
 {
     uint32_t skip = first_new(r, msg, entries), n = msg->append.n;
@@ -112,9 +127,9 @@ static void store(struct raft *r, const struct raft_msg *msg, const struct raft_
     }
 }
 
-/* If the entry here has the same term, then by Log Matching (§5.3: "if two entries in different
- * logs have the same index and term, then the logs are identical in all preceding entries")
- * everything up to it is what was committed. */
+/* Commits up to the entry that a heartbeat reported as committed, if the local entry at that index
+ * has the same term.  That is safe by Log Matching: "if two entries in different logs have the same
+ * index and term, then the logs are identical in all preceding entries" (paper §5.3). */
 static void commit_from_heartbeat(struct raft *r)
 {
     if (r->leader_commit > r->commit && r->leader_commit <= r->log.last &&
@@ -131,8 +146,9 @@ void on_append(struct raft *r, const struct raft_msg *msg, const struct raft_ent
     }
     store(r, msg, entries);
     raft_index last_new = msg->append.prev + msg->append.n;
-    /* 5: "set commitIndex = min(leaderCommit, index of last new entry)": entries after it may still
-     * be another leader's. */
+    /* Rule 5 of AppendEntries in the paper's Figure 2: "set commitIndex = min(leaderCommit, index
+     * of last new entry)".  Local entries after `last_new` may be left over from another leader, so
+     * they must not be committed. */
     raft_commit_to(r, msg->append.commit < last_new ? msg->append.commit : last_new);
     commit_from_heartbeat(r);
     struct raft_msg *reply = raft_message(r, RAFT_APPEND_REPLY, msg->from);
@@ -140,8 +156,9 @@ void on_append(struct raft *r, const struct raft_msg *msg, const struct raft_ent
     reply->append_reply.match = last_new;
 }
 
-/* The leader has committed the entry (commit, commit_term).  A follower that missed the append
- * with this commit index catches up here, and one that still lacks the entries when they arrive. */
+/* A heartbeat names the leader's last committed entry, so a follower learns of a commit even if no
+ * further append arrives.  A follower that still lacks the entry remembers it, and commits it when
+ * it arrives. */
 void on_heartbeat(struct raft *r, const struct raft_msg *msg)
 {
     follow(r, msg->from);

@@ -1,5 +1,8 @@
-/* heartbeat.c - a leader's timers: heartbeats, their replies, and the check that a majority still
- * answers (thesis 6.2). */
+/* heartbeat.c - a leader's periodic work: it sends heartbeats, and steps down if no majority
+ * answers them (thesis 6.2).
+ *
+ * A heartbeat reply shows that a follower is reachable.  So the reply is also the moment at which
+ * the leader repeats a message that the follower seems to have missed. */
 #include "progress.h"
 #include "raft_state.h"
 #include "raft_terms.h"
@@ -33,8 +36,9 @@ raft_msec raft_quorum_contact(const struct raft *r, raft_msec now)
     return members_reached(r, contact);
 }
 
-/* The start of the leadership and of the configuration in use count as answers of all members.  A
- * member's first answer waits until it has stored the term. */
+/* A member that has not answered since this server became leader, or last changed the
+ * configuration, is timed from that moment (`quorum_since`).  Such a member gets the longer
+ * timeout, because it must write the new term to disk before it answers. */
 raft_msec contact_deadline(const struct raft *r, raft_msec contact)
 {
     raft_msec deadline = contact > r->quorum_since ? contact + raft_network_timeout(r)
@@ -50,7 +54,7 @@ static raft_msec quorum_deadline(const struct raft *r)
 void leader_tick(struct raft *r)
 {
     /* "A leader in Raft steps down if an election timeout elapses without a successful round of
-     * heartbeats to a majority of its cluster", thesis 6.2. */
+     * heartbeats to a majority of its cluster" (thesis 6.2). */
     if (r->config.check_quorum && r->now >= quorum_deadline(r)) {
         raft_emit(r, RAFT_TRACE_STEP_DOWN, RAFT_STEP_DOWN_QUORUM, r->term, 0, 0);
         become_follower(r, r->term, 0);
@@ -64,7 +68,7 @@ void leader_tick(struct raft *r)
     for (uint32_t i = 0; i < r->n_slots; i++)
         progress_on_heartbeat(&r->progress[i]);
     r->heartbeat_deadline = r->now + r->config.heartbeat_ms;
-    r->round++; /* identifies the heartbeat that a reply echoes */
+    r->round++; /* Replies echo this number, which shows which heartbeat they answer. */
     heartbeat_all(r, true);
 }
 
@@ -78,10 +82,14 @@ raft_msec leader_deadline(const struct raft *r)
     return deadline;
 }
 
-/* The follower has answered.  If it waits for a snapshot, the offer is repeated.  Otherwise an
- * append without entries finds out whether anything was lost: the follower accepts it only if it
- * holds everything that was sent, so no batch is resent on a guess.  At most one per heartbeat
- * interval, however many read rounds are echoed. */
+/* Called when a follower has answered a heartbeat, to recover from lost messages.  A witness gets
+ * the last position to acknowledge again, and a follower that needs a snapshot gets the offer
+ * again.
+ *
+ * If appends are unanswered, the leader sends an append without entries.  The follower accepts it
+ * only if the earlier entries have arrived, so large batches are resent only when they were really
+ * lost.  Reads cause extra heartbeats, so `retried` limits all this to once per heartbeat
+ * interval. */
 static void retry_replication(struct raft *r, uint32_t slot)
 {
     struct progress *p = &r->progress[slot];

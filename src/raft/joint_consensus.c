@@ -1,8 +1,9 @@
-/* joint_consensus.c - from one configuration to another: joint consensus, §6 and thesis 4.3.
+/* joint_consensus.c - changes the cluster's configuration by joint consensus (paper §6, thesis
+ * 4.3).
  *
- * To change the voters a leader appends "C_old,new", the joint configuration; once that is
- * committed it appends C_new.  Each step begins only when the one before is committed.  The latest
- * configuration in the log determines the next step, so any leader can continue the change. */
+ * To change the voters, a leader appends the joint configuration "C_old,new".  Once that entry is
+ * committed, the leader appends the new configuration, C_new.  The latest configuration in the log
+ * determines what comes next, so any later leader can continue the change. */
 #include "raft_state.h"
 #include "raft_terms.h"
 
@@ -11,9 +12,9 @@
 
 #include <string.h>
 
-/* ---- the configuration that each step leads to */
+/* ---- Computing the next configuration */
 
-/* C_new, derived from the joint configuration. */
+/* Derives the new configuration (C_new) from the joint one, by dropping the members that leave. */
 static void leave_joint(const struct raft_members *joint, struct raft_members *new)
 {
     memset(new, 0, sizeof *new);
@@ -28,6 +29,7 @@ static void leave_joint(const struct raft_members *joint, struct raft_members *n
     }
 }
 
+/* Returns true if `a` has a voter that is not a voter in `b`. */
 static bool voters_differ(const struct raft_members *a, const struct raft_members *b)
 {
     for (uint32_t i = 0; i < a->n; i++) {
@@ -49,7 +51,8 @@ static bool members_differ(const struct raft_members *a, const struct raft_membe
     return a->n != b->n || a->version != b->version;
 }
 
-/* C_old,new: the members of both, the old ones first.  False if there are too many. */
+/* Builds the joint configuration (C_old,new) from the members of `old` and `new`, with the old
+ * members first.  Returns false if together they exceed RAFT_MEMBERS_MAX. */
 static bool enter_joint(const struct raft_members *old, const struct raft_members *new,
                         struct raft_members *joint)
 {
@@ -80,7 +83,8 @@ static bool enter_joint(const struct raft_members *old, const struct raft_member
     return true;
 }
 
-/* The data directory that a member's answers came from; 0: it has not answered yet. */
+/* Returns the id of a member's data directory, from the configuration or else from the member's
+ * replies.  Returns 0 if it is not recorded and the member has not replied yet. */
 static raft_incarnation incarnation_of(const struct raft *r, raft_id id)
 {
     uint32_t i = members_find(&r->members, id), slot = raft_slot(r, id);
@@ -91,7 +95,8 @@ static raft_incarnation incarnation_of(const struct raft *r, raft_id id)
     return slot < r->n_slots ? r->progress[slot].incarnation : 0;
 }
 
-/* Fills in each member's incarnation.  False: a voter has none yet. */
+/* Fills in each member's incarnation, the id of its data directory.  Returns false if the
+ * incarnation of a voter is still unknown. */
 static bool add_incarnations(const struct raft *r, struct raft_members *members)
 {
     for (uint32_t i = 0; i < members->n; i++) {
@@ -105,7 +110,9 @@ static bool add_incarnations(const struct raft *r, struct raft_members *members)
     return true;
 }
 
-/* Only a learner that has never had a data directory may become, or cease to be, a witness. */
+/* Returns true if `new` turns a witness (a member without a log) into a full member, or the
+ * reverse.  That is forbidden, except for a learner whose data directory the leader has never
+ * seen. */
 static bool changes_kind(const struct raft *r, const struct raft_members *new)
 {
     for (uint32_t i = 0; i < r->members.n; i++) {
@@ -118,7 +125,7 @@ static bool changes_kind(const struct raft *r, const struct raft_members *new)
     return false;
 }
 
-/* ---- the steps */
+/* ---- Appending configurations */
 
 static void append_members(struct raft *r, const struct raft_members *members)
 {
@@ -127,13 +134,15 @@ static void append_members(struct raft *r, const struct raft_members *members)
     r->update->what |= RAFT_SAVE_MEMBERS;
     members_append(r, index, members);
     raft_log_append(r, r->term, 1);
-    r->quorum_since = r->now; /* new members have had no time to answer */
+    /* Restart the check for a live majority, because new members have had no time to answer. */
+    r->quorum_since = r->now;
     replicate_to_self(r);
     replicate_to_all(r);
 }
 
-/* All first members have voted for this server, with empty logs, and their votes named their data
- * directories.  From this entry on only these directories count as the members. */
+/* In a new cluster, all initial members have voted for this server, and each vote named the voter's
+ * data directory.  The first log entry records those directories.  From then on, a member that
+ * comes back with another directory does not count. */
 void change_bootstrap(struct raft *r)
 {
     struct raft_members first = r->members;
@@ -147,9 +156,12 @@ void change_bootstrap(struct raft *r)
     append_members(r, &first);
 }
 
-/* One change at a time: two overlapping changes may have majorities that share no server.  And no
- * change before this term has committed an entry: until then another server may hold a change by
- * an earlier leader that this one does not know (Ongaro, raft-dev, 2015; B29). */
+/* Returns true if a configuration change must wait.  Only one change may be under way, because two
+ * overlapping changes could have majorities that share no server.
+ *
+ * A new leader must also first commit an entry of its own term.  Until then, another server may
+ * hold an earlier leader's change that this leader does not know (Ongaro, raft-dev mailing list,
+ * 2015; known bug B29 in docs/internals/TESTING.md). */
 static bool is_busy(const struct raft *r)
 {
     bool under_way = members_latest_index(r) > r->commit || r->members.joint;
@@ -170,8 +182,8 @@ enum raft_status on_change(struct raft *r, const struct raft_members *wanted)
         return RAFT_BUSY;
     if (!members_differ(&r->members, &new) || !enter_joint(&r->members, &new, &next))
         return RAFT_INVALID;
-    /* The same voters have the same majorities, so one entry is enough to change learners or the
-     * cluster version. */
+    /* If the voters stay the same, so do the majorities.  A change of only learners or the cluster
+     * version therefore skips the joint configuration. */
     if (!voters_differ(&r->members, &new) && !voters_differ(&new, &r->members)) {
         struct raft_members joint = next;
         leave_joint(&joint, &next);
@@ -180,9 +192,10 @@ enum raft_status on_change(struct raft *r, const struct raft_members *wanted)
     return RAFT_OK;
 }
 
-/* "the leader steps down (returns to follower state) once it has committed the C_new log entry",
- * §6.  It notifies the members that the entry is committed, and asks one of them to campaign
- * immediately, so that they need not wait for an election timeout (thesis 3.10). */
+/* A removed "leader steps down (returns to follower state) once it has committed the C_new log
+ * entry" (paper §6).  First it sends heartbeats, so that the members learn of the commit.  It also
+ * asks the most up-to-date voter to campaign at once, which saves the cluster an election timeout
+ * (thesis 3.10). */
 static void step_down_removed(struct raft *r)
 {
     heartbeat_all(r, true);
@@ -195,9 +208,8 @@ static void step_down_removed(struct raft *r)
     become_follower(r, r->term, 0);
 }
 
-/* An entry of this term was committed.  "Once C_old,new has been committed ... it is now safe for
- * the leader to create a log entry describing C_new", §6; that need not be the leader that began.
- */
+/* "Once C_old,new has been committed ... it is now safe for the leader to create a log entry
+ * describing C_new" (paper §6).  This leader need not be the one that began the change. */
 void change_advance(struct raft *r)
 {
     if (members_latest_index(r) > r->commit)

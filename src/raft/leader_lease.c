@@ -1,21 +1,28 @@
-/* leader_lease.c - the promises of followers on which lease reads rely (thesis 6.4.1), and how
- * fresh the commit index is, on the leader and on followers.
+/* leader_lease.c - computes the leader's lease (thesis 6.4.1), and how stale a server's commit
+ * index may be.  Both are measured with heartbeats.
  *
- * Every time here is when a heartbeat or ping was sent, never when its reply arrived: a reply may
- * have waited in a socket while this process was paused.  A follower's promise begins when the
- * heartbeat arrives; the leader counts it from when the heartbeat was sent, so it always ends first
- * on the leader.
+ * In each heartbeat reply, a follower promises not to vote for another server for some time.  The
+ * leader has a lease while the promises of a majority last.  For example, the leader sends a
+ * heartbeat at time 1000, and a follower that receives it at 1020 promises 500 ms.  The follower
+ * refuses votes until 1520.  The leader counts from 1000, subtracts a tenth for clock drift, and
+ * relies on the promise until 1450.
  *
- * docs/internals/RAFT.md, "Leases", says why a lease of a majority is enough while configurations
- * change. */
+ * To measure staleness, a follower puts a number, the ping, into its heartbeat reply.  The leader's
+ * next heartbeat echoes the ping as `pong`.  That heartbeat's commit index is therefore newer than
+ * the moment at which the follower sent the ping.
+ *
+ * Both measurements count from when a message was sent, never from when its answer arrived.  An
+ * answer may have waited in a socket while this process was paused.  docs/internals/RAFT.md,
+ * "Leases", explains why leases stay safe during configuration changes. */
 #include "progress.h"
 #include "raft_state.h"
 
 #include <holdfast/raft.h>
 
-/* ---- a leader */
+/* ---- On the leader */
 
-/* A tenth is subtracted because clocks may run at different rates. */
+/* Shortens a follower's promise by a tenth, because the follower's clock may run faster than the
+ * leader's. */
 static raft_msec without_margin(raft_msec ms)
 {
     return ms * 9 / 10;
@@ -35,10 +42,14 @@ void lease_on_heartbeat_sent(struct raft *r, uint32_t slot, raft_msec confirmed,
                              struct raft_msg *heartbeat)
 {
     struct progress *p = &r->progress[slot];
+    /* Remember when this heartbeat was sent, unless an earlier one still awaits its reply. */
     if (p->timed_round == 0) {
         p->timed_round = r->round;
         p->asked = r->now;
     }
+    /* If a majority last confirmed this leader before the follower's ping arrived, a newer leader
+     * may have committed entries in between.  Report that gap, so that the follower does not
+     * overrate the commit index. */
     raft_msec behind = confirmed < p->ping_received ? p->ping_received - confirmed : 0;
     if (p->ping == 0 || confirmed == 0 || behind > UINT32_MAX)
         return;
@@ -62,10 +73,11 @@ void lease_on_reply(struct raft *r, uint32_t slot, const struct raft_msg *reply)
         p->promised_until = p->asked + without_margin(promised);
 }
 
-/* There is no lease before the first commit of the term: until then the commit index may lag behind
- * what an earlier leader has answered (thesis 6.4).  Nor after this leader asked another server to
- * campaign, because voters may elect that one in spite of their promises: "a leader should expire
- * its lease before transferring leadership". */
+/* A leader has no lease before it has committed an entry of its own term.  Until then, its commit
+ * index may lack writes that an earlier leader has acknowledged (thesis 6.4).
+ *
+ * It also has no lease after it has sent TimeoutNow, because voters may elect the receiver in spite
+ * of their promises: "a leader should expire its lease before transferring leadership". */
 raft_msec raft_lease(const struct raft *r)
 {
     if (r->role != RAFT_LEADER || !read_knows_commit(r) || r->sent_timeout_now)
@@ -76,8 +88,10 @@ raft_msec raft_lease(const struct raft *r)
     return members_reached(r, until);
 }
 
-/* ---- a follower */
+/* ---- On a follower */
 
+/* The heartbeat echoes this follower's latest ping.  So its commit index covers all entries
+ * committed before the ping was sent, less the leader's own uncertainty, `behind_ms`. */
 static void on_pong(struct raft *r, const struct raft_msg *heartbeat)
 {
     raft_msec behind = heartbeat->heartbeat.behind_ms;
@@ -87,13 +101,16 @@ static void on_pong(struct raft *r, const struct raft_msg *heartbeat)
     r->fresh_commit = heartbeat->heartbeat.commit;
 }
 
-/* Without the quorum check votes are never withheld, so nothing is promised. */
+/* A follower withholds its vote for a leader's sake only if `check_quorum` is on (on_vote in
+ * election.c).  Without that option it promises 0 ms. */
 void lease_promise(struct raft *r, const struct raft_msg *heartbeat, struct raft_msg *reply)
 {
     uint64_t pong = heartbeat->heartbeat.pong;
     if (pong == r->ping)
         on_pong(r, heartbeat);
-    if (pong == r->ping || pong == 0) { /* else the newest ping is still in flight */
+    /* Start a new ping if the leader has echoed the current one, or knows of none.  If it echoed an
+     * older ping, the current one is still on its way. */
+    if (pong == r->ping || pong == 0) {
         r->ping++;
         r->ping_sent = r->now;
     }
@@ -102,7 +119,7 @@ void lease_promise(struct raft *r, const struct raft_msg *heartbeat, struct raft
         r->config.check_quorum ? (uint32_t)r->config.election_min_ms : 0;
 }
 
-/* ---- both */
+/* ---- On any server */
 
 raft_msec raft_freshness(const struct raft *r, raft_msec now, raft_index *commit)
 {

@@ -1,12 +1,15 @@
-/* leader_transfer.c - leadership transfer (thesis 3.10): the leader stops accepting proposals,
- * brings the target up to date, and sends it TimeoutNow. */
+/* leader_transfer.c - transfers leadership to another voter (thesis 3.10).
+ *
+ * The leader stops accepting proposals and brings the target's log up to date.  It then sends
+ * TimeoutNow, which makes the target start an election without waiting for its timeout. */
 #include "progress.h"
 #include "raft_state.h"
 
 #include <holdfast/raft.h>
 
-/* The voter with the longest matching log; among equals the one that answered last.  In a joint
- * configuration a voter of the new one: the others leave, or become learners. */
+/* Among voters with equally long logs, the one that answered most recently wins.  In a joint
+ * configuration only the new voters qualify, because the others are about to leave or to become
+ * learners. */
 uint32_t transfer_most_advanced(const struct raft *r)
 {
     uint32_t best = r->members.n;
@@ -22,7 +25,7 @@ uint32_t transfer_most_advanced(const struct raft *r)
 }
 
 /* "The prior leader stops accepting new client requests ... fully updates the target server's log
- * to match its own", thesis 3.10; then it asks the target to campaign immediately. */
+ * to match its own" (thesis 3.10).  Only then can the target be sure to win the election. */
 void transfer_advance(struct raft *r)
 {
     if (r->transfer_to == 0 || r->transfer_sent)
@@ -53,7 +56,7 @@ enum raft_status on_transfer(struct raft *r, raft_id to)
 }
 
 /* "If leadership transfer does not complete after about an election timeout, the prior leader
- * aborts the transfer and resumes accepting client requests." */
+ * aborts the transfer and resumes accepting client requests" (thesis 3.10). */
 void transfer_abort(struct raft *r)
 {
     raft_emit(r, RAFT_TRACE_TRANSFER, r->transfer_to, 3, 0, 0);
@@ -71,8 +74,9 @@ void transfer_end(struct raft *r)
     r->transfer_sent = false;
 }
 
-/* The leader asks this server to campaign immediately.  A candidate of this very term cannot have
- * been asked: it would have become a follower. */
+/* A server that is a candidate in the message's term ignores the request.  A real transfer begins
+ * with appends or heartbeats from this term's leader, which would have made the server a
+ * follower. */
 void on_timeout_now(struct raft *r, const struct raft_msg *msg)
 {
     if (!may_campaign(r) || r->role == RAFT_CANDIDATE || r->role == RAFT_LEADER) {

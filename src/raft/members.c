@@ -1,9 +1,10 @@
-/* members.c - the configurations of §6: which one is in use, what a majority is under it, and the
- * slot that each member has in the arrays of a leader or candidate.
+/* members.c - tracks which cluster configuration is in use, and computes majorities under it.  It
+ * also assigns each server its slot, which is its position in the per-server arrays of struct raft.
  *
- * "a server always uses the latest configuration in its log, regardless of whether the entry is
- * committed", §6; when a conflict erases that entry, the server returns to the one before.
- * joint_consensus.c replaces one by another. */
+ * "A server always uses the latest configuration in its log, regardless of whether the entry is
+ * committed" (paper §6).  If a conflict erases that entry, the server must return to the previous
+ * configuration.  So `configs` keeps every configuration since the last committed one.
+ * joint_consensus.c decides which configurations a leader appends. */
 #include "progress.h"
 #include "quorum.h"
 #include "raft_state.h"
@@ -48,7 +49,7 @@ uint32_t members_find(const struct raft_members *m, raft_id id)
     return i;
 }
 
-/* ---- majorities */
+/* ---- Voters and majorities */
 
 bool slot_is_voter(const struct raft *r, uint32_t slot)
 {
@@ -78,7 +79,8 @@ bool raft_is_only_voter(const struct raft *r)
     return slot_is_voter(r, r->self);
 }
 
-/* Any entry in the log shows that the bootstrap is complete, here or elsewhere. */
+/* A log entry proves that the cluster has had its first leader.  On a witness, which has no log, a
+ * position reported by a leader (`mark`) proves the same. */
 bool members_bootstrapping(const struct raft *r)
 {
     return r->members.bootstrapping && r->log.last == r->log.base && r->mark.index == 0;
@@ -101,7 +103,7 @@ bool members_leaving(const struct raft *r)
 }
 
 /* "Agreement (for elections and entry commitment) requires separate majorities from both the old
- * and new configurations", §6. */
+ * and new configurations" (paper §6). */
 uint64_t members_reached(const struct raft *r, const uint64_t *values)
 {
     uint64_t new[RAFT_MEMBERS_MAX] = { 0 }, old[RAFT_MEMBERS_MAX] = { 0 };
@@ -113,8 +115,9 @@ uint64_t members_reached(const struct raft *r, const uint64_t *values)
         if (r->members.joint && member->old_voter)
             old[n_old++] = values[i];
     }
-    /* With a mere majority, one of its servers could lose its disk and then elect another first
-     * leader together with the servers that had not voted. */
+    /* The first election of a new cluster needs all voters.  If a majority were enough, one of its
+     * servers could lose its disk, and then elect a second "first" leader together with the servers
+     * that had not voted. */
     if (members_bootstrapping(r))
         return quorum_of_all(new, n_new);
     uint64_t reached = quorum_reached(new, n_new);
@@ -124,7 +127,7 @@ uint64_t members_reached(const struct raft *r, const uint64_t *values)
     return reached_old < reached ? reached_old : reached;
 }
 
-/* ---- slots */
+/* ---- Slots: each server's position in the per-server arrays */
 
 uint32_t raft_slot(const struct raft *r, raft_id id)
 {
@@ -155,7 +158,8 @@ static void add_members(struct raft *r)
         add_slot(r, r->config.self);
 }
 
-/* A server that was removed by the configuration at `index`. */
+/* Gives a slot to a server that the configuration at `index` has removed, so that the leader keeps
+ * sending it the log.  Does nothing if all slots are taken. */
 static void add_departed(struct raft *r, raft_id id, raft_index index)
 {
     if (r->n_slots == SLOTS_MAX)
@@ -164,8 +168,9 @@ static void add_departed(struct raft *r, raft_id id, raft_index index)
     r->left[r->n_slots - 1].index = index;
 }
 
-/* Assigns slots for the configuration in use.  Members keep their progress, new ones are probed,
- * and members that leave while this server leads keep a slot for a while. */
+/* Rebuilds the per-server arrays after the configuration has changed from `before` to `r->members`.
+ * Remaining members keep their replication progress, and new members start without any.  On a
+ * leader, removed members stay in the arrays for a while, so that they learn of their removal. */
 static void assign_slots(struct raft *r, const struct raft_members *before)
 {
     struct progress progress[SLOTS_MAX];
@@ -181,7 +186,9 @@ static void assign_slots(struct raft *r, const struct raft_members *before)
     add_members(r);
     for (uint32_t i = 0; i < n; i++) {
         uint32_t slot = raft_slot(r, id[i]);
-        bool was_witness = i < before->n && before->at[i].witness; /* it must not get the log */
+        /* A removed witness keeps no slot.  The leader would no longer know that it is a witness,
+         * and would send it log entries. */
+        bool was_witness = i < before->n && before->at[i].witness;
         if (slot == r->n_slots && i != self && !was_witness && r->role == RAFT_LEADER)
             add_departed(r, id[i], left[i].index > 0 ? left[i].index : r->members_index);
         if (slot == r->n_slots)
@@ -198,8 +205,8 @@ void members_become_leader(struct raft *r)
     add_members(r);
     if (r->n_configs < 2)
         return;
-    /* Another leader began the change that is under way.  The members that it removes must still
-     * get it. */
+    /* An earlier leader appended the latest configuration, which is not known to be committed.  The
+     * members that it removes need slots too, so that they receive that entry. */
     const struct raft_members *before = &r->configs[r->n_configs - 2].members;
     for (uint32_t i = 0; i < before->n; i++) {
         if (raft_slot(r, before->at[i].id) == r->n_slots && !before->at[i].witness)
@@ -225,8 +232,9 @@ static void remove_slot(struct raft *r, uint32_t slot)
         r->self--;
 }
 
-/* In the paper a removed server never learns of its removal.  Here it gets the log until it has
- * had time to see that the entry is committed; its answers do not count. */
+/* In the paper, a removed server never learns of its removal.  Here the leader keeps sending it the
+ * log for a few timeouts after the removal is committed, but does not count its replies towards a
+ * majority. */
 void members_forget_departed(struct raft *r)
 {
     for (uint32_t i = r->n_slots; i-- > r->members.n;) {
@@ -240,7 +248,7 @@ void members_forget_departed(struct raft *r)
     }
 }
 
-/* ---- which one is in use */
+/* ---- The history of configurations */
 
 static const struct raft_config_at *latest(const struct raft *r)
 {
@@ -255,7 +263,7 @@ static void use_latest(struct raft *r)
     r->members_index = config->index;
     assign_slots(r, &before);
     if (r->update == NULL)
-        return; /* at the beginning */
+        return; /* During raft_init there is no update in which to report the change. */
     uint32_t voters = 0;
     for (uint32_t i = 0; i < r->members.n; i++)
         voters += r->members.at[i].voter;
@@ -268,16 +276,16 @@ raft_index members_latest_index(const struct raft *r)
     return r->configs[r->n_configs - 1].index;
 }
 
-/* Everything up to here is committed: up to the commit index, and up to the oldest configuration
- * that is kept, since others follow it. */
+/* A leader appends a configuration only after the previous one is committed.  So the oldest
+ * configuration in `configs` is committed, even if `commit` has not reached it yet. */
 raft_index members_known_commit(const struct raft *r)
 {
     return r->configs[0].index > r->commit ? r->configs[0].index : r->commit;
 }
 
-/* Drops the oldest when there are too many.  It is never needed again: a leader appends a
- * configuration only when the one before it is committed (joint_consensus.c), so only the last one
- * of a log can still be erased. */
+/* Adds a configuration to the history, and drops the oldest one if the history is full.  The
+ * dropped one is never needed again.  A leader appends a configuration only after the previous one
+ * is committed (joint_consensus.c), so a log truncation can erase only the newest. */
 static void push(struct raft *r, raft_index index, const struct raft_members *members)
 {
     ASSERT(index > members_latest_index(r));
@@ -343,7 +351,9 @@ void members_install(struct raft *r, raft_index last, const struct raft_members 
         old++;
     struct raft_config_at base = { .index = last, .members = *members };
     n = r->n_configs - old;
-    if (old == 0) { /* only possible with a full history: the oldest is dropped */
+    /* All known configurations are newer than the snapshot, which happens only if the history has
+     * overflowed.  Drop the oldest to make room for the snapshot's configuration. */
+    if (old == 0) {
         ASSERT(n > 0);
         old = 1;
         n--;

@@ -1,5 +1,5 @@
-/* progress.c - updates a member's match index, next index and appends in flight.  replication.c
- * decides what to send. */
+/* progress.c - updates the leader's record of one member: its match index, its next index and the
+ * appends in flight to it.  This file only keeps the books.  replication.c decides what to send. */
 #include "progress.h"
 
 #include <holdfast/panic.h>
@@ -55,7 +55,9 @@ void progress_sent_partly(struct progress *p, raft_index last)
     if (last < p->match)
         last = p->match;
     if (p->state != PROGRESS_REPLICATE || last >= p->next - 1)
-        return; /* a probe does not move next; acknowledged entries need not be sent */
+        /* There is nothing to take back if `next` was not advanced past `last`.  Only the state
+         * PROGRESS_REPLICATE advances `next` when it sends. */
+        return;
     bool shortened = false;
     while (p->inflight_n > 0 &&
            p->inflight[(p->inflight_head + p->inflight_n - 1) % RAFT_INFLIGHT_MAX] > last) {
@@ -82,8 +84,8 @@ bool progress_matched(struct progress *p, raft_index match)
     p->resent = false;
     if (p->next <= match)
         p->next = match + 1;
-    /* An acknowledgement covers everything before it, and may end inside an append that the
-     * driver has split: that one stays in flight until its end is acknowledged. */
+    /* Remove the appends that are now fully acknowledged.  The transport may split an append into
+     * several messages, so `match` can lie inside an append.  That append stays in flight. */
     while (p->inflight_n > 0 && p->inflight[p->inflight_head] <= match) {
         p->inflight_head = (p->inflight_head + 1) % RAFT_INFLIGHT_MAX;
         p->inflight_n--;
@@ -96,7 +98,8 @@ void progress_on_heartbeat(struct progress *p)
     p->late = p->state == PROGRESS_REPLICATE && p->match == p->heartbeat_match &&
               p->match + 1 < p->heartbeat_next;
     p->retried = false;
-    p->resent = false; /* a resent append may be lost, too */
+    /* Allow another resend, because the resent appends may have been lost too. */
+    p->resent = false;
     p->heartbeat_match = p->match;
     p->heartbeat_next = p->next;
 }

@@ -1,64 +1,102 @@
-/* progress.h - what a leader knows about one member's log, and the appends in flight to it.
+/* progress.h - what a leader knows about one member's log, and the appends in flight to that
+ * member.
  *
- * Example: with match 10, appends of 11..14 and 15..20 give next 21 and inflight {14, 20}.  A reply
- * with match 14 leaves {20}.  If the connection then fails, the member is probed from next 15. */
+ * For example, `match` is 10, and the leader sends two appends with the entries 11..14 and 15..20.
+ * Now `next` is 21, and `inflight` is {14, 20}.  A reply with match 14 leaves {20}.  If the
+ * connection then fails, the leader sets `next` back to 15 and probes: it sends one append at a
+ * time until one is accepted. */
 #ifndef RAFT_PROGRESS_H
 #define RAFT_PROGRESS_H
 
 #include <holdfast/raft.h>
 
 enum progress_state {
-    PROGRESS_PROBE,     /* it is not known where the logs agree: one append at a time finds out */
-    PROGRESS_REPLICATE, /* appends are pipelined, up to max_inflight */
-    PROGRESS_SNAPSHOT,  /* its next entry is compacted: no appends until it has a snapshot, §7 */
+    /* The leader does not know where the two logs match.  It sends one append (a probe) at a time,
+     * and waits for the reply. */
+    PROGRESS_PROBE,
+    /* The logs match, so the leader sends up to `max_inflight` appends without waiting for
+     * replies. */
+    PROGRESS_REPLICATE,
+    /* The entries that the member needs are compacted.  It gets no appends until it has installed a
+     * snapshot (paper §7). */
+    PROGRESS_SNAPSHOT,
 };
 
 struct progress {
-    raft_incarnation incarnation; /* the data directory that the answers came from; 0: none yet */
-    raft_index match;             /* matchIndex: known to be durable there; never falls in a term */
-    raft_index next;              /* nextIndex; always > match */
+    /* The id of the data directory from which the member has replied, or 0 before its first
+     * reply. */
+    raft_incarnation incarnation;
+    /* The paper's matchIndex: the last entry known to be durable on the member.  It never decreases
+     * within a term, unless the member loses its disk. */
+    raft_index match;
+    /* The paper's nextIndex: the next entry to send.  It is always above `match`. */
+    raft_index next;
     enum progress_state state;
-    bool probe_sent;  /* probe: its append is in flight */
-    bool probe_empty; /* and carries no entries, so that its answer does not raise match */
-    bool late;    /* replicate, set at a heartbeat: appends sent before the previous heartbeat are
-                     still unanswered */
-    bool retried; /* an empty append or a snapshot offer was sent since the last heartbeat */
-    bool resent;  /* everything in flight was resent since match last rose, or since a heartbeat */
-    bool unreachable;  /* RAFT_UNREACHABLE, and no reply since */
-    raft_index marked; /* of a witness: the highest mark sent */
-    raft_msec contact; /* last reply in this term; 0: none */
-    uint64_t round;    /* highest read round echoed */
+    /* True while the leader waits for the reply to a probing append or a snapshot offer, and so
+     * sends no other. */
+    bool probe_sent;
+    /* True if the last probing append had no entries, so that even a positive reply may not raise
+     * `match`. */
+    bool probe_empty;
+    /* True if appends have gone unanswered for a whole heartbeat interval.  It is updated once per
+     * interval, and is only set in PROGRESS_REPLICATE. */
+    bool late;
+    /* True if the leader has already repeated an unanswered message in this heartbeat interval. */
+    bool retried;
+    /* True if the leader has gone back to resend the appends in flight.  Further refusals are then
+     * ignored, until `match` rises or the heartbeat interval ends. */
+    bool resent;
+    bool unreachable; /* True from a RAFT_UNREACHABLE event until the member's next reply. */
+    /* If the member is a witness (a voter without a log), the highest index that it was asked to
+     * acknowledge. */
+    raft_index marked;
+    raft_msec contact; /* When the member last replied in this term, or 0 if it has not. */
+    uint64_t round;    /* The highest heartbeat sequence number that the member has echoed. */
 
-    /* One heartbeat at a time is measured, until its round or a later one is echoed. */
-    uint64_t timed_round;     /* 0: none */
-    raft_msec asked;          /* when it was sent */
-    raft_msec answered;       /* the member followed this leader after this moment; 0: not known */
-    raft_msec promised_until; /* and votes for no other until then (leader's clock) */
+    /* For its lease, the leader remembers the send time of one heartbeat at a time.  `timed_round`
+     * is that heartbeat's sequence number, or 0 if none is being timed.  A reply to that heartbeat
+     * or to a later one ends the measurement. */
+    uint64_t timed_round;
+    raft_msec asked; /* When the heartbeat `timed_round` was sent. */
+    /* The send time of the last timed heartbeat that the member answered, or 0.  The member still
+     * followed this leader after that time. */
+    raft_msec answered;
+    /* The member has promised to vote for no other server until this time, on the leader's
+     * clock. */
+    raft_msec promised_until;
 
-    uint64_t ping; /* the member's newest unanswered ping; 0: none */
+    /* The `ping` number from the member's latest heartbeat reply, or 0.  The next heartbeat echoes
+     * it, which lets the member measure how stale its data is. */
+    uint64_t ping;
     raft_msec ping_received;
-    raft_index heartbeat_match, heartbeat_next; /* at the last heartbeat */
+    /* The values of `match` and `next` at the start of this heartbeat interval. */
+    raft_index heartbeat_match, heartbeat_next;
     uint32_t inflight_head, inflight_n;
-    raft_index inflight[RAFT_INFLIGHT_MAX]; /* last index of each append in flight, rising */
+    /* A ring buffer with the last index of each unacknowledged append, oldest first. */
+    raft_index inflight[RAFT_INFLIGHT_MAX];
 };
 
 void progress_init(struct progress *p, raft_index next);
 
-/* Probes from the entry after match on.  Everything in flight counts as lost. */
+/* These three functions change the state.  Each forgets the appends in flight, and sets `next` back
+ * to the entry after `match`. */
 void progress_become_probe(struct progress *p);
 void progress_become_replicate(struct progress *p);
 void progress_become_snapshot(struct progress *p);
 
-/* An append up to `last` was sent. */
+/* Records that an append which ends at index `last` was sent, and advances `next` past it. */
 void progress_sent(struct progress *p, raft_index last);
 
-/* Only the entries up to `last` were really sent: the rest must be sent again. */
+/* Corrects progress_sent when only the entries up to `last` were really sent.  Sets `next` back, so
+ * that the remaining entries are sent later. */
 void progress_sent_partly(struct progress *p, raft_index last);
 
-/* The member's log matches up to `match`; true if match rises. */
+/* Records that the member has acknowledged the log up to `match`.  Returns true if that raises
+ * `p->match`. */
 bool progress_matched(struct progress *p, raft_index match);
 
-/* Once every heartbeat interval. */
+/* Call once per heartbeat interval.  Detects appends that have gone unanswered (`late`), and allows
+ * one more retry. */
 void progress_on_heartbeat(struct progress *p);
 
 #endif

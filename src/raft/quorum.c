@@ -1,5 +1,5 @@
-/* quorum.c - computes the highest value that a majority has reached.  It knows nothing of members,
- * terms or logs. */
+/* quorum.c - finds the highest value that a majority has reached, by sorting the values in
+ * descending order.  There are so few values that an insertion sort is enough. */
 #include "quorum.h"
 
 #include <holdfast/panic.h>

@@ -1,4 +1,5 @@
-/* quorum.h - majorities; knows numbers only. */
+/* quorum.h - computes majorities over plain numbers, such as match indices or times.  This module
+ * knows nothing of members, terms or logs. */
 #ifndef RAFT_QUORUM_H
 #define RAFT_QUORUM_H
 
@@ -6,16 +7,17 @@
 
 enum { QUORUM_VALUES_MAX = 16 };
 
-/* How many of n make a majority. */
+/* Returns the size of the smallest majority among `n` voters. */
 uint32_t quorum_size(uint32_t n);
 
-/* The largest number that a majority of the n values, 1 <= n <= QUORUM_VALUES_MAX, has reached:
+/* Returns the largest number that a majority of the `n` values has reached.  `n` must be between 1
+ * and QUORUM_VALUES_MAX.  For example:
  *
  *     values   1  4  9  9  12      n = 5, majority 3
  *     answer         9             (9, 9 and 12 are >= 9; only two are >= 10) */
 uint64_t quorum_reached(const uint64_t *values, uint32_t n);
 
-/* The largest number that all of them have reached. */
+/* Like quorum_reached, for decisions that need every voter: returns the minimum of the values. */
 uint64_t quorum_of_all(const uint64_t *values, uint32_t n);
 
 #endif

@@ -1,8 +1,9 @@
-/* raft.c - initialisation, and the step: one event in, one update out.
+/* raft.c - raft_init, and raft_step, which turns one event into one update.
  *
- * Each kind of event is handled in its own file.  What is common to all steps is done here at
- * the end and nowhere else: noticing what must be stored, issuing the ticket, and deciding which
- * ticket each message waits for. */
+ * raft_step passes the event to a handler in another file.  Afterwards it does the work that all
+ * events share.  It notices what must be stored, gives that disk write a sequence number (its
+ * ticket), and decides which write each outgoing message must wait for.  So no handler can forget
+ * to save its changes, or send a message too early. */
 #include <holdfast/raft.h>
 
 #include "progress.h"
@@ -13,8 +14,9 @@
 
 #include <string.h>
 
-/* The most messages of one step: appends and a heartbeat to every server, one more append to the
- * server that answered, a reply or the message to itself, a transfer. */
+/* In the worst case, one event sends appends and a heartbeat to every other server, and further
+ * appends to the server that has just replied.  The last 2 messages are one reply (possibly to this
+ * server itself) and one TimeoutNow. */
 _Static_assert((APPENDS_PER_STEP + 1) * (SLOTS_MAX - 1) + APPENDS_PER_STEP + 2 <= RAFT_OUTBOX_MAX,
                "the outbox holds a full step");
 
@@ -47,7 +49,8 @@ void raft_init(struct raft *r, const struct raft_config *config, const struct ra
     ASSERT(boot->term >= terms_last(&r->log) && boot->term <= RAFT_NUMBER_MAX);
     ASSERT(boot->vote == 0 || boot->term > 0);
     ASSERT(boot->last_index <= RAFT_NUMBER_MAX && boot->commit <= boot->last_index);
-    /* Compacted entries must be in the state (§7), or entries would be missing between the two. */
+    /* The applied state must include all compacted entries (paper §7).  Otherwise there would be a
+     * gap between the state and the log. */
     ASSERT(boot->commit >= boot->base_index);
     r->term = boot->term;
     r->vote = boot->vote;
@@ -58,8 +61,12 @@ void raft_init(struct raft *r, const struct raft_config *config, const struct ra
         raft_emit(r, RAFT_TRACE_TERMS_DROPPED, r->log.base, 0, 0, 0);
     r->role = RAFT_FOLLOWER;
     members_init(r, boot);
-    r->ping = (config->seed ^ (config->seed >> 31)) | 1; /* unlike those before the restart */
+    /* Start the ping numbers at a random value other than 0, so that the echo of a ping from before
+     * the restart is not taken for the echo of a new one. */
+    r->ping = (config->seed ^ (config->seed >> 31)) | 1;
     r->ping_sent = now;
+    /* Just before the restart, this server may have promised a leader not to vote for others.  That
+     * leader's lease relies on the promise, so assume the longest possible one (thesis 6.4.1). */
     raft_msec promised = config->election_min_ms;
     if (promised < boot->promised_ms)
         promised = boot->promised_ms;
@@ -68,7 +75,7 @@ void raft_init(struct raft *r, const struct raft_config *config, const struct ra
     election_timer_reset(r, WAIT_FOR_NETWORK);
 }
 
-/* ---- what the handlers call */
+/* ---- Helpers for the event handlers */
 
 void raft_emit(struct raft *r, uint32_t what, uint64_t a, uint64_t b, uint64_t c, uint64_t d)
 {
@@ -122,7 +129,7 @@ void raft_commit_to(struct raft *r, raft_index commit)
     members_committed(r);
 }
 
-/* ---- the step */
+/* ---- Handling one event */
 
 static enum raft_status on_disk(struct raft *r, bool stalled)
 {
@@ -180,17 +187,17 @@ static enum raft_status dispatch(struct raft *r, const struct raft_event *event)
     return RAFT_INVALID;
 }
 
-/* What a message waits for, decided only here.
+/* Returns the number (ticket) of the disk write that must be durable before `msg` is sent.
  *
- * A reply promises what this step, or any before it, has changed: it waits for the newest write. A
- * later write may have erased the acknowledged entries.  That is safe: the reply describes a past
- * durable state, like a message that the network delayed.
+ * A reply to an append or a vote request confirms everything that this server has changed so far,
+ * so it waits for the newest write.  By the time the reply leaves, a later write may have erased
+ * the acknowledged entries.  That is safe: the reply describes a past durable state, like a message
+ * that the network delayed.
  *
- * A request promises a term (and a candidate its own vote) but nothing about entries: appends leave
- * while this disk is still writing the same entries (thesis 10.2.1).  The same holds for a
- * heartbeat reply.  A candidate's request does name its last entry; but it was made in the step
- * that saved the vote, and writes are done in order of their tickets, so when the vote is durable
- * every entry it can name is too. */
+ * Requests and heartbeat replies depend only on the term and the vote, so they do not wait for
+ * entries.  A leader thus sends appends while its own disk is still writing the same entries
+ * (thesis 10.2.1).  A vote request does name the candidate's last entry.  But writes complete in
+ * order, so that entry is durable once the candidate's own vote is. */
 static raft_ticket ticket_before(const struct raft *r, const struct raft_msg *msg)
 {
     switch (msg->type) {
@@ -236,7 +243,8 @@ enum raft_status raft_step(struct raft *r, const struct raft_event *event,
     enum raft_role role = r->role;
     raft_index commit = r->commit;
 
-    /* The arrays are not cleared: their counts say what is valid. */
+    /* The large arrays `msgs` and `reads` are not cleared, because their counts say which elements
+     * are valid. */
     update->what = 0;
     update->ticket = 0;
     update->save.first = 0;
@@ -278,7 +286,7 @@ enum raft_status raft_step(struct raft *r, const struct raft_event *event,
     return status;
 }
 
-/* ---- what may be seen from outside */
+/* ---- Queries that do not change the state */
 
 uint32_t raft_progress(const struct raft *r, struct raft_progress *out)
 {
@@ -305,10 +313,13 @@ uint32_t raft_progress(const struct raft *r, struct raft_progress *out)
 
 uint64_t raft_majority_bound(const struct raft *r, const uint64_t *values)
 {
+    /* members_reached finds the largest value that a majority is at or above.  Inverting the bits
+     * reverses the order, and so finds the smallest value that a majority is at or below. */
     uint64_t inverted[RAFT_MEMBERS_MAX];
     for (uint32_t i = 0; i < r->members.n; i++)
         inverted[i] = ~values[i];
-    return r->members.n > 0 ? ~members_reached(r, inverted) : 0; /* none: it is stateless */
+    /* A server that has lost its state knows no members. */
+    return r->members.n > 0 ? ~members_reached(r, inverted) : 0;
 }
 
 raft_index raft_last_noop(const struct raft *r)

@@ -1,7 +1,10 @@
-/* raft_state.h - the whole state of a server, and the functions that the files of src/raft share.
+/* raft_state.h - the whole state of a Raft server, which the files of src/raft share.
  *
- * Figure 2's names: currentTerm is `term`, votedFor `vote`, log[] `log` (terms only), commitIndex
- * `commit`; lastApplied is the driver's; nextIndex and matchIndex are in `progress`. */
+ * The variables of the paper's Figure 2 have these names here:
+ *
+ *     currentTerm   term             commitIndex             commit
+ *     votedFor      vote             nextIndex, matchIndex   progress[].next, progress[].match
+ *     log[]         log (terms only) lastApplied             kept by the caller of raft_step */
 #ifndef RAFT_RAFT_STATE_H
 #define RAFT_RAFT_STATE_H
 
@@ -12,25 +15,34 @@
 
 #include <string.h>
 
-/* Terms and indices above this are refused, so that none ever wraps. */
+/* The highest term or index that is accepted.  The margin ensures that sums never overflow. */
 #define RAFT_NUMBER_MAX (UINT64_MAX >> 2)
-/* The most that peers can raise the term in one election timeout (role.c: follow_term). */
+/* The most by which one peer can raise this server's term within one election timeout.  The limit
+ * keeps a faulty peer from using up all terms (follow_term in role.c). */
 #define RAFT_TERM_JUMP_MAX (UINT64_C(1) << 20)
 
 enum {
-    APPENDS_PER_STEP = 1, /* to one follower, or one snapshot offer; more follow with its next
-                           * answer */
-    SLOTS_MAX = 2 * RAFT_MEMBERS_MAX, /* members, and servers that left recently */
-    DEPARTED_TIMEOUTS = 3, /* election timeouts for which a removed server still gets the log */
+    /* One call of raft_step sends each follower at most this many new appends.  The follower's next
+     * reply triggers more. */
+    APPENDS_PER_STEP = 1,
+    /* The per-server arrays have room for all members, and for as many recently removed servers. */
+    SLOTS_MAX = 2 * RAFT_MEMBERS_MAX,
+    /* A removed server still receives the log for this many election timeouts, so that it learns of
+     * its removal. */
+    DEPARTED_TIMEOUTS = 3,
 };
 
-/* On a leader: a server that was removed from the configuration. */
+/* The leader's record of a server that was removed from the configuration, but still receives the
+ * log. */
 struct departed {
-    raft_index index; /* of the configuration without it; 0: has not left */
-    raft_msec until;  /* it gets the log until then; 0: the entry is not committed yet */
+    /* The log index of the configuration that removed the server, or 0 if it was not removed. */
+    raft_index index;
+    /* When the leader stops sending to the server.  It is 0 until the removal is committed. */
+    raft_msec until;
 };
 
-/* A read waits for its round; round 0: for the first commit of this term. */
+/* A linearizable read that waits until a majority has answered the heartbeats with the number
+ * `round`.  `round` and `index` are 0 until the leader has committed an entry of its own term. */
 struct pending_read {
     uint64_t tag;
     raft_index index;
@@ -38,105 +50,149 @@ struct pending_read {
 };
 
 enum election_wait {
-    WAIT_FOR_NETWORK, /* for heartbeats or pre-votes */
-    WAIT_FOR_VOTES,   /* for the result of an election: each vote is written to a disk */
+    WAIT_FOR_NETWORK, /* The server waits for heartbeats or pre-votes, which need no disk write. */
+    /* The server waits for the result of an election.  That takes longer, because each voter first
+     * writes its vote to disk. */
+    WAIT_FOR_VOTES,
 };
 
-enum grant { GRANT_VOTE = 1, GRANT_PRE_VOTE = 2 }; /* for this term; for the next */
+/* What a voter has granted to this server: a vote in the current term, a pre-vote for the next
+ * term, or both. */
+enum grant { GRANT_VOTE = 1, GRANT_PRE_VOTE = 2 };
 
 struct raft {
     struct raft_config config;
 
-    /* Configurations, by rising index.  The first is the boot record's, or the latest that is known
-     * to be committed; the last is in use. */
+    /* The known configurations, oldest first.  The last one is in use.  The first one is the latest
+     * that is known to be committed, or the one that raft_init was given. */
     uint32_t n_configs;
     struct raft_config_at configs[RAFT_CONFIGS_MAX + 1];
-    struct raft_members members; /* in use */
-    raft_index members_index;    /* the entry that it came from; 0: the boot record */
+    struct raft_members members; /* A copy of the configuration in use. */
+    /* The log index of `members`, or 0 if it came from raft_boot.members. */
+    raft_index members_index;
 
-    /* Slots index the per-server arrays: first the members in the order of the configuration in
-     * use, then this server if it is not among them, and on a leader the servers that left
-     * recently, in any order. */
+    /* A slot is a server's position in the arrays `slot_id`, `left`, `granted` and `progress`.  The
+     * members come first, in the order of `members`.  Next is this server, if it is not a member.
+     * On a leader, recently removed servers follow in any order. */
     uint32_t n_slots;
-    uint32_t self; /* the slot of this server */
+    uint32_t self; /* The slot of this server. */
     raft_id slot_id[SLOTS_MAX];
     struct departed left[SLOTS_MAX];
 
-    /* durable once the ticket of the step that changed it is */
+    /* The persistent state of the paper's Figure 2.  These fields change before the caller has
+     * written the change to disk, so messages that depend on them wait for that write. */
     raft_term term;
     raft_id vote;
-    struct raft_terms log; /* last term <= term */
+    /* Holds only the term of each entry.  No entry has a term above `term`. */
+    struct raft_terms log;
 
-    raft_term jump_limit;    /* the highest term that messages may lead to, */
-    raft_msec jump_reset_at; /* until then */
-    raft_id far_from;        /* the last member that sent a higher one, */
-    raft_term far_term;      /* and that term; 0: none */
+    /* Until the time `jump_reset_at`, a single peer can raise the term at most to `jump_limit`.
+     * This protects against a faulty peer (follow_term in role.c). */
+    raft_term jump_limit;
+    raft_msec jump_reset_at;
+    /* The last member that sent a term above `jump_limit`, and the term that it sent.  Both are 0
+     * if no member has done so. */
+    raft_id far_from;
+    raft_term far_term;
 
-    raft_ticket ticket;      /* newest issued */
-    raft_ticket vote_ticket; /* newest that saved term or vote */
+    raft_ticket ticket; /* The sequence number of the newest disk write that was requested. */
+    /* The sequence number of the newest disk write that saves the term or the vote. */
+    raft_ticket vote_ticket;
 
     enum raft_role role;
-    raft_id leader;               /* self if and only if role is leader */
-    raft_index commit;            /* never falls; <= log.last */
-    raft_index leader_commit;     /* the last entry that a leader's heartbeat called committed, */
-    raft_term leader_commit_term; /* and its term.  It stays valid even if this log does not reach
-                                   * it yet */
-    bool stateless;               /* see raft_boot */
-    bool stalled;                 /* this server's disk */
+    raft_id leader;    /* Equals this server's id if and only if `role` is RAFT_LEADER. */
+    raft_index commit; /* Never decreases, and never exceeds `log.last`. */
+    /* The index and term of the last entry that a heartbeat reported as committed.  A follower that
+     * still lacks the entry remembers it here, and commits it when it arrives. */
+    raft_index leader_commit;
+    raft_term leader_commit_term;
+    bool stateless; /* True while the server has lost its applied state and waits for a snapshot. */
+    bool stalled;   /* True while this server's disk is stalled (RAFT_DISK). */
 
     raft_msec now;
     uint64_t random;
     struct raft_latency latency;
-    struct { /* the election timer; a leader has none */
+    /* The election timer, which a leader does not use.  election_deadline computes its expiry from
+     * these fields. */
+    struct {
         enum election_wait wait;
         raft_msec since;
         uint64_t random;
     } timer;
-    raft_msec promised_until; /* promised to leaders: no vote for another server before; never
-                               * falls */
+    /* This server has promised a leader not to vote for any other server before this time.  The
+     * leader's lease relies on that promise, so the time never moves back. */
+    raft_msec promised_until;
 
-    /* follower: how fresh the commit index is */
-    uint64_t ping; /* sent in every reply until a leader echoes it */
+    /* A follower measures how stale its commit index is.  It puts the number `ping` into each
+     * heartbeat reply, until a heartbeat echoes that number (leader_lease.c). */
+    uint64_t ping;
     raft_msec ping_sent;
-    raft_msec fresh; /* fresh_commit covers all that was committed before this moment */
+    /* The index `fresh_commit` covers every entry that was committed before this time. */
+    raft_msec fresh;
     raft_index fresh_commit;
 
-    bool fewer_copies, bypassed; /* see raft_update */
+    /* These flags are copied to struct raft_update, which explains them. */
+    bool fewer_copies, bypassed;
 
-    /* witness */
-    struct raft_position mark, saved_mark; /* neither ever falls */
-    raft_msec mark_due;                    /* of the next lazy write */
+    /* A witness stores no log.  In its place it keeps a mark: the highest index and term that a
+     * leader has reported to it.  `saved_mark` is the last mark that was written to disk.  Neither
+     * ever decreases. */
+    struct raft_position mark, saved_mark;
+    raft_msec mark_due; /* A mark that only heartbeats have raised is not saved before this time. */
 
-    /* (pre-)candidate: what each slot has granted, as bits of enum grant */
+    /* During an election, what each server has granted to this one, as bits of enum grant. */
     uint8_t granted[SLOTS_MAX];
-    raft_incarnation granted_incarnation[SLOTS_MAX]; /* during bootstrap */
-    raft_id granted_witness;                         /* likewise; 0: none */
-    uint16_t first_version;                          /* of the current event */
+    /* The id of each voter's data directory, from its vote.  The first leader of a new cluster
+     * records these ids in the first configuration. */
+    raft_incarnation granted_incarnation[SLOTS_MAX];
+    /* In a new cluster's first election, the voter that said it is a witness, or 0. */
+    raft_id granted_witness;
+    uint16_t first_version; /* A copy of raft_event.first_version for the current event. */
 
-    /* leader */
-    struct progress progress[SLOTS_MAX]; /* own slot: match is what is durable here */
-    raft_msec quorum_since; /* start of the leadership or of the configuration in use: the quorum
-                             * check assumes that every member answered then */
-    raft_index last_noop;   /* see raft_last_noop */
+    /* The leader's view of each server's log.  In the leader's own slot, `match` is the last entry
+     * that is durable on its own disk. */
+    struct progress progress[SLOTS_MAX];
+    /* When this server became leader, or last appended a configuration.  The check for a live
+     * majority pretends that every member answered at that time. */
+    raft_msec quorum_since;
+    /* The index of the last no-op or configuration entry that this leader has appended. */
+    raft_index last_noop;
+    /* The leader's state for deciding whether commits need a witness, a voter that stores no log.
+     * check_need in witness.c explains the decision. */
     struct witness_use {
+        /* True while the voters that store the log cannot commit entries in time by themselves. */
         bool is_needed;
-        raft_index marked; /* the highest mark sent */
-        raft_index stored; /* by a majority without the witnesses */
+        raft_index marked; /* The highest index that a witness was asked to acknowledge. */
+        /* The highest index that a majority has stored, without counting witnesses. */
+        raft_index stored;
+        /* The leader measures the progress of `stored` in catch-up rounds.  The current round ends
+         * when `stored` reaches `round_index`, which was `round_size` entries ahead when the round
+         * began. */
         raft_index round_index, round_size;
+        /* When the current round began, and when `stored` last rose. */
         raft_msec round_since, progress_at;
-        bool is_steady; /* in this round, `stored` has never paused for a timeout */
+        /* True if `stored` has never stood still for a whole timeout during this round. */
+        bool is_steady;
     } witness;
     raft_msec heartbeat_deadline;
-    raft_id transfer_to; /* 0: no transfer under way */
+    raft_id transfer_to; /* The target of the leadership transfer under way, or 0. */
     bool transfer_sent;
     raft_msec transfer_deadline;
-    bool sent_timeout_now; /* TimeoutNow was sent in this term: the lease is void */
-    uint64_t round;        /* newest read round; never reused, also not in later terms */
+    /* True once this leader has sent TimeoutNow in this term.  The receiver can be elected at any
+     * moment, so the leader has no lease any more. */
+    bool sent_timeout_now;
+    /* The number of the newest round of heartbeats.  It keeps rising across terms, so an old reply
+     * cannot confirm a new read. */
+    uint64_t round;
     uint32_t reads_head, n_reads;
-    struct pending_read reads[RAFT_READS_MAX]; /* ring; rounds rise, those with round 0 last */
+    /* A ring buffer of the waiting reads, oldest first.  Their rounds never decrease, except that
+     * reads without a round yet (0) come last. */
+    struct pending_read reads[RAFT_READS_MAX];
 
-    struct raft_update *update; /* of the step under way; else NULL */
-    uint32_t cause;             /* of the step under way, for traces: message type + 1, or 0 */
+    /* The update that raft_step is filling in.  It is NULL outside raft_step. */
+    struct raft_update *update;
+    /* For traces: 1 + the type of the message being handled, or 0 if the event is not a message. */
+    uint32_t cause;
 };
 
 /* ---- raft.c */

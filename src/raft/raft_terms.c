@@ -1,5 +1,8 @@
-/* raft_terms.c - the term index.  A log of a million entries written under three leaders is three
- * runs, so terms are always looked up in memory, without a log read. */
+/* raft_terms.c - stores the term of every log entry in memory, run-length encoded.
+ *
+ * A run is a sequence of consecutive entries with the same term.  A log of a million entries that
+ * three leaders have written has only three runs.  So the core can look up any term without reading
+ * the log from disk. */
 #include "raft_terms.h"
 
 #include <holdfast/panic.h>
@@ -14,11 +17,13 @@ static const struct raft_run *run_read(const struct raft_terms *terms, uint32_t 
     return &terms->runs[(terms->head + i) % RAFT_RUNS_MAX];
 }
 
-/* The run that holds `index`, base < index <= last. */
+/* Returns the number of the run (counted from the oldest) that contains the entry `index`.
+ * Requires base < index <= last. */
 static uint32_t run_of(const struct raft_terms *terms, raft_index index)
 {
     uint32_t low = 0, high = terms->n - 1;
-    if (run_read(terms, high)->first <= index) /* most lookups are near the end */
+    /* Most lookups are in the newest term, so try it before the binary search. */
+    if (run_read(terms, high)->first <= index)
         return high;
     while (low < high) {
         uint32_t middle = low + (high - low + 1) / 2;
@@ -30,7 +35,7 @@ static uint32_t run_of(const struct raft_terms *terms, raft_index index)
     return low;
 }
 
-/* Moves base to the end of the oldest run.  Never the only one. */
+/* Drops the entries of the oldest term, as if they had been compacted. */
 static void forget_oldest(struct raft_terms *terms)
 {
     ASSERT(terms->n > 1);
@@ -50,7 +55,8 @@ bool terms_init(struct raft_terms *terms, raft_index base, raft_term base_term, 
     for (uint32_t i = 0; i < n; i++) {
         raft_index end = i + 1 < n ? runs[i + 1].first - 1 : last;
         ASSERT(runs[i].first == terms->last + 1 && end >= runs[i].first);
-        /* base may lie within a term */
+        /* Each run has a higher term than the one before.  Only the first run may continue the term
+         * of the last compacted entry. */
         ASSERT(runs[i].term > terms_last(terms) || (i == 0 && runs[i].term == base_term));
         forgot |= terms_append(terms, runs[i].term, end - runs[i].first + 1);
     }
@@ -130,7 +136,7 @@ raft_index terms_find(const struct raft_terms *terms, raft_index index, raft_ter
     if (index <= terms->base || terms->n == 0)
         return terms->base;
     uint32_t i = run_of(terms, index);
-    while (run_read(terms, i)->term > term) { /* jumps back by whole terms */
+    while (run_read(terms, i)->term > term) { /* Skip backwards over one whole term at a time. */
         index = run_read(terms, i)->first - 1;
         if (i == 0 || index <= terms->base)
             return terms->base;

@@ -1,5 +1,6 @@
-/* raft_terms.h - the term index, which is all that the core knows of its log: index -> term, as
- * runs of equal terms.
+/* raft_terms.h - maps each log index to its term, which is all that the Raft core knows about its
+ * log.  Consecutive entries with the same term are stored as one run.  `base` is the last compacted
+ * entry, whose term is still known.  For example:
  *
  *     index   3 | 4  5  6  7  8  9      base 3, base_term 1, last 9
  *     term    1 | 1  1  4  4  4  5      runs (first, term): (4, 1) (6, 4) (9, 5) */
@@ -8,39 +9,44 @@
 
 #include <holdfast/raft.h>
 
-/* Covers base+1 .. last, and knows the term of `base`.  The runs are in a ring, oldest at `head`;
- * their first indices and terms rise strictly. */
+/* Holds the terms of the entries base+1 .. last.  `runs` is a ring buffer of `n` runs, with the
+ * oldest at `head`.  Each run has a higher first index and a higher term than the one before. */
 struct raft_terms {
     raft_index base;
-    raft_term base_term; /* 0 if base is 0 */
-    raft_index last;     /* base if there is no entry */
+    /* The term of the last compacted entry, `base`.  It is 0 if `base` is 0. */
+    raft_term base_term;
+    raft_index last; /* Equals `base` if the log is empty. */
     uint32_t head, n;
     struct raft_run runs[RAFT_RUNS_MAX];
 };
 
-/* `runs` as in struct raft_boot.  Keeps the newest RAFT_RUNS_MAX; true if older ones were dropped,
- * which raises base. */
+/* Loads the `n` runs of equal terms that make up the log from base+1 to `last`.  Returns true if
+ * there were more than RAFT_RUNS_MAX.  The oldest runs are then dropped, and `terms->base` is
+ * higher than `base`. */
 bool terms_init(struct raft_terms *terms, raft_index base, raft_term base_term, raft_index last,
                 const struct raft_run *runs, uint32_t n);
 
-/* The term of the entry at `index`; 0 if index is 0 or not between base and last. */
+/* Returns the term of the entry at `index`.  Returns 0 if `index` is 0, below `base` or above
+ * `last`. */
 raft_term terms_at(const struct raft_terms *terms, raft_index index);
 raft_term terms_last(const struct raft_terms *terms);
 
-/* Adds `count` entries of `term` at the end.  True if the oldest run was dropped, which raises
- * base. */
+/* Appends `count` entries of `term`.  Returns true if the entries of the oldest term had to be
+ * dropped to make room, which raises `base`. */
 bool terms_append(struct raft_terms *terms, raft_term term, uint64_t count);
 
-/* Drops the entries up to `index`, base <= index <= last, and keeps the term of that last one. */
+/* Drops the entries up to and including `index`, which becomes the new `base`.  Requires base <=
+ * index <= last. */
 void terms_compact(struct raft_terms *terms, raft_index index);
 
-/* Forgets everything: the log begins after `base`. */
+/* Drops all entries, and leaves an empty log that begins after `base`. */
 void terms_reset(struct raft_terms *terms, raft_index base, raft_term base_term);
 
-/* Erases the entries from `first` on, base < first. */
+/* Erases the entries from index `first` to the end.  Requires first > base. */
 void terms_truncate(struct raft_terms *terms, raft_index first);
 
-/* The last entry at or before `index` whose term is at most `term`; base if there is none. */
+/* Returns the index of the last entry at or before `index` whose term is at most `term`.  Returns
+ * `base` if there is no such entry. */
 raft_index terms_find(const struct raft_terms *terms, raft_index index, raft_term term);
 
 #endif

@@ -1,18 +1,22 @@
-/* read_index.c - linearizable reads without a log entry: ReadIndex, thesis 6.4.
+/* read_index.c - linearizable reads without a log entry (ReadIndex, thesis 6.4).
  *
- * A read gets the current commit index and a round.  Rounds travel in heartbeats.  When a majority
- * has echoed a round at least as high, this server was still the leader after the read arrived, so
- * no other leader had committed an entry by then that the index misses.
+ * When a read arrives, the leader notes its commit index, and sends a round of heartbeats with a
+ * new round number.  Once a majority has echoed that number or a higher one, this server was still
+ * the leader after the read arrived.  So the noted index covers every write that had been committed
+ * by then.
  *
- * The majority is one of the configuration in use when the round is counted, even if another was
- * in use when the read arrived (B34).  Why that is safe: let C be that configuration, and L
- * another leader, elected in a later term before the read arrived, under the configuration C'.  If
- * C and C' are the same or neighbours, the majority that elected L and the one that echoed share a
- * server, and it cannot have echoed in the older term.  They cannot be further apart, because a
- * configuration is appended only when the one before is committed.  If C' were ahead, a successor
- * of C was committed in a later term than this one, before the read arrived, by a majority of C:
- * it shares a server with the majority that echoed.  If C were ahead, a successor of C' was
- * committed in this term or before, and L lacks it: that contradicts Leader Completeness. */
+ * The majority is counted in the configuration that is in use when the replies arrive, even if the
+ * read began under another one (known bug B34 in docs/internals/TESTING.md).  To see that this is
+ * safe, call that configuration C.  Suppose that another leader L was elected in a later term
+ * before the read arrived, under a configuration D.  Each case is impossible:
+ *
+ *   - C and D are equal, or one directly follows the other.  Then L's voters and the servers
+ *     that echoed the round share a server, which would not have answered in the older term.
+ *   - D is further ahead of C.  A configuration is appended only after the previous one is
+ *     committed.  So a majority of C committed C's successor in a later term, before the read
+ *     arrived.  That majority also shares a server with those that echoed the round.
+ *   - C is further ahead of D.  Then D's successor was committed in this term or earlier, yet
+ *     L lacks it.  That contradicts Leader Completeness. */
 #include "raft_state.h"
 #include "raft_terms.h"
 
@@ -34,8 +38,9 @@ static void finish_oldest(struct raft *r, bool ok)
     r->n_reads--;
 }
 
-/* "If the leader has not yet marked an entry from its current term committed, it waits until it
- * has done so": before, its commit index may be behind what an earlier leader has answered. */
+/* "If the leader has not yet marked an entry from its current term committed, it waits until it has
+ * done so" (thesis 6.4).  Until then, its commit index may lack writes that an earlier leader has
+ * acknowledged. */
 bool read_knows_commit(const struct raft *r)
 {
     return terms_at(&r->log, r->commit) == r->term;
@@ -53,7 +58,8 @@ void read_release(struct raft *r)
         finish_oldest(r, true);
 }
 
-/* A new round: an echo of a heartbeat sent before the read arrived proves nothing. */
+/* Sends heartbeats with a new round number.  Replies to earlier heartbeats cannot confirm a read,
+ * because they may have been sent before the read arrived. */
 static void begin_round(struct raft *r)
 {
     r->round++;
@@ -77,7 +83,8 @@ enum raft_status on_read(struct raft *r, uint64_t tag)
     return RAFT_OK;
 }
 
-/* The first commit of this term: waiting reads get their index and round now. */
+/* Reads that arrived before the first commit of this term have no index and no round number yet.
+ * They all share one new round of heartbeats. */
 void read_on_commit(struct raft *r)
 {
     if (r->n_reads == 0 || read_at(r, r->n_reads - 1)->round != 0)

@@ -1,13 +1,15 @@
-/* receive.c - checks an incoming message, adopts its term if that is higher, and passes it to its
- * handler.
+/* receive.c - validates an incoming message, adopts its term if that is higher, and passes the
+ * message to its handler.
  *
- * Messages come from the network, so nothing here is an assertion: a message that no correct peer
- * can have sent is refused before anything has changed. */
+ * Messages come from the network, so their content is never asserted.  A message that no correct
+ * peer can have sent is refused before any state has changed. */
 #include "raft_state.h"
 
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
 
+/* Returns true if `index` and `term` can name a log entry of at most the term `highest`, or the
+ * start of the log (both 0). */
 static bool is_position(raft_index index, raft_term term, raft_term highest)
 {
     return index <= RAFT_NUMBER_MAX && (index == 0) == (term == 0) && term <= highest;
@@ -44,11 +46,13 @@ static bool body_is_well_formed(const struct raft_msg *msg, const struct raft_en
 {
     switch (msg->type) {
     case RAFT_VOTE:
-        /* No server has entries of a term that has not begun. */
+        /* The candidate's last entry must be from an earlier term than the one in which it
+         * campaigns. */
         return msg->term > 0 && is_position(msg->vote.last, msg->vote.last_term, msg->term - 1) &&
                !(msg->vote.pre && msg->vote.transfer);
     case RAFT_VOTE_REPLY:
-        /* A server that is new may refuse a pre-vote in its term 0. */
+        /* Term 0 is possible only when a brand-new server refuses a pre-vote, because a refusal
+         * carries the voter's own term. */
         return msg->term > 0 || (msg->vote_reply.pre && !msg->vote_reply.granted);
     case RAFT_APPEND:
         return msg->term > 0 && append_is_well_formed(msg, entries);
@@ -73,7 +77,7 @@ static bool body_is_well_formed(const struct raft_msg *msg, const struct raft_en
     return false;
 }
 
-/* Only the leader of a term sends these. */
+/* Returns true for the types of message that only a leader sends. */
 static bool is_leader_message(const struct raft_msg *msg)
 {
     return msg->type == RAFT_APPEND || msg->type == RAFT_HEARTBEAT ||
@@ -86,9 +90,9 @@ static bool is_reply(const struct raft_msg *msg)
            msg->type == RAFT_HEARTBEAT_REPLY;
 }
 
-/* A server sends itself only answers that must wait for its own disk.  Other senders may be
- * unknown: "servers process incoming RPC requests without consulting their current
- * configurations", thesis 4.1.  Otherwise no server could join. */
+/* A server sends itself only its own vote and the acknowledgement of its own entries.  Any other
+ * sender is valid, even an unknown one: "servers process incoming RPC requests without consulting
+ * their current configurations" (thesis 4.1).  Otherwise a new server could not join. */
 static bool has_valid_sender(const struct raft *r, const struct raft_msg *msg)
 {
     if (msg->to != r->config.self || msg->from == 0)
@@ -99,9 +103,12 @@ static bool has_valid_sender(const struct raft *r, const struct raft_msg *msg)
     return true;
 }
 
-/* Answers count only from members, and only with the data directory that the log records for
- * them.  From a removed server a leader accepts answers about its log in this term, in order to
- * send it the rest; a higher term in them has no effect. */
+/* Returns true for a reply that must be ignored because it does not come from a member.  A member
+ * that replies from another data directory than the recorded one has lost its disk, and counts as a
+ * non-member.
+ *
+ * There is one exception.  A leader still sends the log to recently removed servers, so it accepts
+ * their replies, but only those of its own term. */
 static bool is_non_member_reply(const struct raft *r, const struct raft_msg *msg)
 {
     if (!is_reply(msg))
@@ -114,14 +121,14 @@ static bool is_non_member_reply(const struct raft *r, const struct raft_msg *msg
     return slot == r->n_slots || r->role != RAFT_LEADER || msg->term != r->term;
 }
 
-/* Whether a correct peer can send this to a server in this state. */
+/* Returns false if no correct peer can send `msg` to this server in its current state. */
 static bool is_possible(const struct raft *r, const struct raft_msg *msg)
 {
     bool this_term = msg->term == r->term;
     if (r->config.witness ? msg->type == RAFT_APPEND || msg->type == RAFT_SNAPSHOT
                           : msg->type == RAFT_MARK)
         return false;
-    /* A term has one leader (Election Safety, Figure 3). */
+    /* A term has at most one leader (Election Safety, Figure 3 of the paper). */
     if (is_leader_message(msg) && this_term && r->leader != 0 && r->leader != msg->from)
         return false;
     if (msg->type == RAFT_APPEND_REPLY && this_term && r->role == RAFT_LEADER)
@@ -131,8 +138,8 @@ static bool is_possible(const struct raft *r, const struct raft_msg *msg)
     return true;
 }
 
-/* Figure 2: "Reply false if term < currentTerm".  The reply carries this server's term, from which
- * a former leader learns that it was replaced. */
+/* Implements "Reply false if term < currentTerm" (paper, Figure 2).  The reply carries this
+ * server's term, from which a former leader learns that it was replaced. */
 static void refuse_stale(struct raft *r, const struct raft_msg *msg)
 {
     if (msg->type == RAFT_APPEND) {
@@ -145,8 +152,9 @@ static void refuse_stale(struct raft *r, const struct raft_msg *msg)
     }
 }
 
-/* A leader holds every entry committed in earlier terms (Leader Completeness, §5.4.3).  If this
- * one does not, a majority has lost an entry, or this server holds an entry that was never
+/* Returns true, and reports RAFT_CONTRADICTED, if a leader's message conflicts with an entry that
+ * is committed on this server.  Raft rules that out (Leader Completeness, paper §5.4.3).  So either
+ * a majority has lost the entry from its disks, or this server's entry was never really
  * committed. */
 static bool contradicts(struct raft *r, const struct raft_msg *msg,
                         const struct raft_entry *entries)
@@ -202,7 +210,9 @@ enum raft_status on_message(struct raft *r, const struct raft_msg *msg,
     if ((uint32_t)msg->type >= RAFT_MSG_TYPES || msg->term > RAFT_NUMBER_MAX ||
         !has_valid_sender(r, msg) || !body_is_well_formed(msg, entries) || !is_possible(r, msg))
         return RAFT_INVALID;
-    if (r->stateless) { /* to the others it is down, which is always safe */
+    /* A server that has lost its state ignores all messages.  To the others it looks as if it were
+     * down, which is always safe. */
+    if (r->stateless) {
         raft_emit(r, RAFT_TRACE_IGNORED, msg->type, msg->from, msg->term, r->term);
         return RAFT_OK;
     }
@@ -213,8 +223,9 @@ enum raft_status on_message(struct raft *r, const struct raft_msg *msg,
         raft_emit(r, RAFT_TRACE_IGNORED, msg->type, msg->from, msg->term, r->term);
         return RAFT_OK;
     }
-    /* A vote request may be ignored together with its term, and a granted pre-vote echoes a term
-     * that has not begun. */
+    /* Two kinds of message are exempt from the usual comparison of terms.  For a vote request,
+     * on_vote decides whether to adopt the term.  A granted pre-vote echoes a future term, which
+     * must not be adopted. */
     bool own_rule = msg->type == RAFT_VOTE || (msg->type == RAFT_VOTE_REPLY &&
                                                msg->vote_reply.pre && msg->vote_reply.granted);
     if (!own_rule && msg->term < r->term) {

@@ -1,5 +1,12 @@
 /* replication.c - sends a leader's log to its followers, and derives the commit index from their
- * replies (§5.3, §5.4.2). */
+ * replies (paper §5.3, §5.4.2).
+ *
+ * At first the leader does not know where a follower's log matches its own.  So it probes: it sends
+ * one append at a time, and moves back after each refusal.  Once an append is accepted, the leader
+ * sends further appends without waiting for replies.  progress.h has these states.
+ *
+ * The leader's own copy counts like a follower's.  The leader sends itself an append reply, which
+ * arrives when its disk write is durable. */
 #include "progress.h"
 #include "raft_state.h"
 #include "raft_terms.h"
@@ -7,11 +14,13 @@
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
 
-/* ---- sending */
+/* ---- Sending appends */
 
 static void append_message(struct raft *r, uint32_t slot, raft_index prev, uint32_t n)
 {
-    ASSERT(prev >= r->log.base); /* terms before the base are forgotten (B21) */
+    /* The append needs the term of `prev`, and the terms before `log.base` are compacted away
+     * (known bug B21 in docs/internals/TESTING.md). */
+    ASSERT(prev >= r->log.base);
     struct raft_msg *msg = raft_message(r, RAFT_APPEND, r->slot_id[slot]);
     msg->append.prev = prev;
     msg->append.prev_term = terms_at(&r->log, prev);
@@ -33,19 +42,16 @@ static void send_probe(struct raft *r, uint32_t slot, bool with_entries)
     p->probe_empty = !with_entries || p->next > r->log.last;
 }
 
-/* The last probe was not answered: repeats it without its entries, which may be large. */
 void replicate_probe_again(struct raft *r, uint32_t slot)
 {
     send_probe(r, slot, false);
 }
 
-/* An empty append after everything that was sent: its reply shows whether all of it arrived. */
 void replicate_check_tail(struct raft *r, uint32_t slot)
 {
     append_message(r, slot, r->progress[slot].next - 1, 0);
 }
 
-/* Sends as many entries as this follower may get now, often none. */
 void replicate_to(struct raft *r, uint32_t slot)
 {
     struct progress *p = &r->progress[slot];
@@ -76,7 +82,6 @@ void replicate_to_all(struct raft *r)
         replicate_to(r, i);
 }
 
-/* The leader is a follower of itself with its disk as the network. */
 void replicate_to_self(struct raft *r)
 {
     struct raft_msg *msg = raft_message(r, RAFT_APPEND_REPLY, r->config.self);
@@ -84,9 +89,9 @@ void replicate_to_self(struct raft *r)
     msg->append_reply.match = r->log.last;
 }
 
-/* ---- new entries */
+/* ---- Appending new entries */
 
-/* "a leader ... commits a blank no-op entry into the log at the start of its term", §8. */
+/* A leader "commits a blank no-op entry into the log at the start of its term" (paper §8). */
 void append_noop(struct raft *r)
 {
     raft_save_entries(r, r->log.last + 1, 0, 1);
@@ -117,10 +122,11 @@ enum raft_status on_propose(struct raft *r, const enum raft_kind *kinds, uint32_
     return RAFT_OK;
 }
 
-/* ---- replies */
+/* ---- Handling replies */
 
-/* A member with no recorded incarnation may have come back with an empty disk: what it had
- * acknowledged is gone. */
+/* A learner whose data directory is not recorded in the configuration can come back with an empty
+ * disk, and so with a new incarnation.  The entries that it had acknowledged are then gone, so its
+ * progress starts over. */
 struct progress *replicate_note_reply(struct raft *r, const struct raft_msg *msg)
 {
     uint32_t slot = raft_slot(r, msg->from);
@@ -133,10 +139,12 @@ struct progress *replicate_note_reply(struct raft *r, const struct raft_msg *msg
     return p;
 }
 
-/* "If there exists an N such that N > commitIndex, a majority of matchIndex[i] >= N, and
- * log[N].term == currentTerm: set commitIndex = N", Figure 2, Leaders.  An entry of an older term
- * may be on a majority and still be overwritten (Figure 8): it is committed only by one of this
- * term after it. */
+/* Implements this rule for leaders in the paper's Figure 2: "If there exists an N such that N >
+ * commitIndex, a majority of matchIndex[i] >= N, and log[N].term == currentTerm: set commitIndex =
+ * N".
+ *
+ * An entry of an older term can be on a majority and still be overwritten (Figure 8).  It becomes
+ * committed only together with a later entry of the current term. */
 static void advance_commit(struct raft *r)
 {
     uint64_t match[RAFT_MEMBERS_MAX];
@@ -157,7 +165,7 @@ bool append_reply_is_possible(const struct raft *r, const struct raft_msg *msg)
     if (slot_is_witness(r, slot))
         return msg->append_reply.ok && msg->append_reply.match <= r->progress[slot].marked;
     if (msg->append_reply.match > r->log.last)
-        return false; /* no append reached further */
+        return false; /* The reply names an entry that this leader has never had. */
     return msg->append_reply.ok || msg->append_reply.conflict <= msg->append_reply.match;
 }
 
@@ -168,44 +176,51 @@ static void become_probe(struct raft *r, uint32_t slot)
     raft_emit(r, RAFT_TRACE_PROBE, r->slot_id[slot], p->match, p->next, 0);
 }
 
-/* The follower's log matches up to `match`, durably.  The leader acknowledges its own writes the
- * same way, and a delay cannot make that wrong: it is from this term (older ones were dropped
- * before), and within its term a leader "never overwrites or deletes entries in its log" (Leader
- * Append-Only, §5.3), so the entries up to there are still those that the ticket made durable. */
+/* Handles a reply which says that a server's log is durable and matches up to `match`.
+ *
+ * The reply may be the leader's own, sent when its disk write finished.  Such a reply is valid
+ * however late it arrives.  on_message has dropped replies from older terms, and within its term a
+ * leader "never overwrites or deletes entries in its log" (Leader Append-Only, paper §5.3). */
 static void on_accepted(struct raft *r, uint32_t slot, raft_index match)
 {
     struct progress *p = &r->progress[slot];
     bool answers_probe = p->state == PROGRESS_PROBE && match + 1 >= p->next;
     bool advanced = progress_matched(p, match);
-    /* A probe with entries is answered by a higher match; a reply that does not advance match is
-     * stale and must not cause everything to be resent. */
+    /* Stop probing only if this reply answers the current probe.  If the probe had entries, its
+     * reply must raise `match`.  A reply that does not is a stale one, and acting on it would send
+     * all entries again. */
     if (answers_probe && (advanced || (p->probe_empty && match == p->match)))
         progress_become_replicate(p);
-    /* It has a snapshot now, or had the entries all along: what it needs next is here. */
+    /* The follower has installed a snapshot, or had the entries all along.  The leader's log
+     * contains the next entry that it needs, so appends can resume. */
     if (p->state == PROGRESS_SNAPSHOT && p->match >= r->log.base)
         progress_become_replicate(p);
     if (advanced)
         advance_commit(r);
 }
 
-/* Below base the terms of the local log are forgotten, and base itself is where terms_find ends
- * whether or not the logs agree there: they cannot if the follower's hint lies before it, or its
- * term there is lower. */
+/* Returns true if a follower's refusal shows that the two logs can match only within the leader's
+ * compacted entries.  `agree` is the leader's estimate of the last matching index.
+ *
+ * terms_find stops at `log.base`, the last compacted entry, whether or not the logs match there.
+ * They do not match there if the follower's hint `conflict` is before that entry, or has a lower
+ * term. */
 static bool match_is_compacted(const struct raft *r, const struct raft_msg *msg, raft_index agree)
 {
     return agree < r->log.base || msg->append_reply.conflict < r->log.base ||
            (agree == r->log.base && msg->append_reply.conflict_term < r->log.base_term);
 }
 
-/* The follower has no entry at prev, or another one. */
+/* Handles a refused append: the follower's log lacks the append's preceding entry (`prev`), or has
+ * another term there.  Moves `next` back, so that the leader retries from an earlier entry. */
 static void on_refused(struct raft *r, uint32_t slot, const struct raft_msg *msg)
 {
     struct progress *p = &r->progress[slot];
     raft_index prev = msg->append_reply.match;
-    /* A rejection is stale if the follower has acknowledged prev since, if another index is being
-     * probed, or if everything in flight is being resent already.  One resend is allowed per
-     * advance of match; otherwise stale rejections would multiply.  next always stays above
-     * match. */
+    /* Ignore a stale refusal.  It is stale if the follower has acknowledged `prev` since, if the
+     * leader is now probing another index, or if the leader has already gone back to resend.  One
+     * lost append makes the follower refuse all later ones, and each of those refusals would
+     * otherwise trigger another resend. */
     bool late = prev <= p->match || prev >= p->next || msg->append_reply.conflict < p->match ||
                 (p->state == PROGRESS_PROBE ? prev != p->next - 1 : p->resent) ||
                 p->state == PROGRESS_SNAPSHOT;
@@ -213,10 +228,10 @@ static void on_refused(struct raft *r, uint32_t slot, const struct raft_msg *msg
         raft_emit(r, RAFT_TRACE_IGNORED, msg->type, msg->from, msg->term, r->term);
         return;
     }
-    /* §5.3: "decrement nextIndex to bypass all of the conflicting entries in that term": the
-     * entries here of later terms than the follower's at `conflict` are not in its log.  If
-     * something was lost on the way, this is the last entry that arrived, though it may not be
-     * durable there yet. */
+    /* Here the leader can "decrement nextIndex to bypass all of the conflicting entries in that
+     * term" (paper §5.3).  It skips its own entries whose term is above `conflict_term`, since the
+     * follower cannot have them.  If an append was merely lost, `agree` is the last entry that
+     * arrived.  That entry may not be durable yet, so `match` is not raised. */
     raft_index agree =
         terms_find(&r->log, msg->append_reply.conflict, msg->append_reply.conflict_term);
     if (agree >= prev)
@@ -245,14 +260,18 @@ void on_append_reply(struct raft *r, const struct raft_msg *msg)
     else
         on_refused(r, slot, msg);
     if (r->role != RAFT_LEADER)
-        return;            /* that was the commit of its own removal */
-    if (slot < r->n_slots) /* a witness that has just left has none */
+        /* This reply committed the leader's own removal, and the leader has stepped down. */
+        return;
+    /* If this reply committed the removal of a witness that sent it, the sender's slot no longer
+     * exists. */
+    if (slot < r->n_slots)
         replicate_to(r, slot);
     transfer_advance(r);
 }
 
-/* Appends in flight are probably lost, and new ones would be too: waits for a heartbeat reply, then
- * probes. */
+/* The appends in flight to `peer` are probably lost, and new ones would be lost too.  Setting
+ * `probe_sent` stops all appends until the peer answers a heartbeat.  retry_replication then sends
+ * a probe. */
 enum raft_status on_unreachable(struct raft *r, raft_id peer)
 {
     uint32_t slot = raft_slot(r, peer);
@@ -268,8 +287,8 @@ enum raft_status on_unreachable(struct raft *r, raft_id peer)
     return RAFT_OK;
 }
 
-/* The driver found the last append too large to send whole.  What is left follows with the next
- * answer, as if the append had ended there. */
+/* The leader continues as if the last append had ended at `last`.  The peer's next reply triggers
+ * an append with the remaining entries. */
 enum raft_status on_sent(struct raft *r, raft_id peer, raft_index last)
 {
     uint32_t slot = raft_slot(r, peer);

@@ -1,4 +1,7 @@
-/* role.c - the four roles and every change between them; nothing else changes term or role. */
+/* role.c - the transitions between follower, pre-candidate, candidate and leader.
+ *
+ * No other file changes the term or the role.  So this is the one place that resets the state which
+ * belongs to a term or a role, such as the vote and the waiting reads. */
 #include "raft_state.h"
 
 #include <holdfast/panic.h>
@@ -37,12 +40,14 @@ static void set_term(struct raft *r, raft_term term)
     ASSERT(term > r->term);
     raft_emit(r, RAFT_TRACE_TERM, r->term, term, r->cause, 0);
     r->term = term;
-    r->vote = 0; /* a vote belongs to its term; within a term it is never taken back */
+    /* Only a new term clears the vote.  Stepping down within a term must keep it, or the server
+     * could vote twice. */
+    r->vote = 0;
 }
 
-/* To follower, in this term or a higher one.  The election timer keeps running: only a message from
- * a leader or a granted vote resets it (Figure 2, Rules for Servers, Followers).  Otherwise a
- * candidate with a short log could keep all other servers from campaigning. */
+/* The election timer keeps running, because only a message from a leader or a granted vote may
+ * reset it (paper, Figure 2, Rules for Servers, Followers).  If every higher term reset the timer,
+ * a candidate with a short log could keep all other servers from campaigning. */
 void become_follower(struct raft *r, raft_term term, raft_id leader)
 {
     bool led = r->role == RAFT_LEADER;
@@ -55,17 +60,19 @@ void become_follower(struct raft *r, raft_term term, raft_id leader)
     if (led) {
         read_fail_all(r);
         transfer_end(r);
-        election_timer_reset(r, WAIT_FOR_NETWORK); /* a leader has none */
+        /* The election timer did not run while this server was the leader. */
+        election_timer_reset(r, WAIT_FOR_NETWORK);
     }
 }
 
-/* "If RPC request or response contains term T > currentTerm: set currentTerm = T, convert to
- * follower", Figure 2, Rules for Servers, All Servers.
+/* Implements "If RPC request or response contains term T > currentTerm: set currentTerm = T,
+ * convert to follower" (paper, Figure 2, Rules for Servers, All Servers), with a limit.
  *
- * A broken member must not use up the terms, after which no server could ever campaign again.  So a
- * term that is very far ahead is adopted only up to the term of a second member.  Without one it is
- * approached in limited jumps, one for each election timeout, and the message is ignored as if it
- * were lost (false). */
+ * Without the limit, one message with the highest possible term would end all elections for good.
+ * So a single peer can raise the term by at most RAFT_TERM_JUMP_MAX per election timeout.  If two
+ * different members send terms beyond that limit, the lower of their terms is trusted.  A message
+ * whose term is still too high raises the term as far as allowed, and is then ignored as if it were
+ * lost. */
 bool follow_term(struct raft *r, const struct raft_msg *msg, raft_id leader)
 {
     if (r->now >= r->jump_reset_at) {
@@ -86,21 +93,24 @@ bool follow_term(struct raft *r, const struct raft_msg *msg, raft_id leader)
     return near;
 }
 
-/* Thesis 9.6.  Forgets the leader: a server whose leader is dead must not refuse its vote to
- * others that found the same, only because it heard from that leader recently (etcd #8334).
- * A candidate keeps its votes, since its term has not ended. */
+/* Begins the PreVote phase (thesis 9.6).  The server forgets its leader.  Otherwise, after the
+ * leader has died, it would refuse to vote for other servers that have also timed out (issue etcd
+ * #8334).  A candidate that falls back to this phase keeps the votes that it has collected, since
+ * its term has not ended. */
 void become_precandidate(struct raft *r)
 {
     for (uint32_t i = 0; i < r->n_slots; i++)
         r->granted[i] &= GRANT_VOTE;
-    r->granted[r->self] |= GRANT_PRE_VOTE; /* nothing that a crash could undo depends on it */
+    /* Unlike a real vote, a pre-vote is not stored on disk, so the server can count its own at
+     * once. */
+    r->granted[r->self] |= GRANT_PRE_VOTE;
     set_role(r, RAFT_PRECANDIDATE, 0);
     election_timer_reset(r, WAIT_FOR_NETWORK);
 }
 
-/* Figure 2, Rules for Servers, Candidates: "Increment currentTerm, vote for self, reset election
- * timer".  The candidate's own vote counts only once it is durable, like any other: it arrives as a
- * message from itself. */
+/* Implements "Increment currentTerm, vote for self, reset election timer" (paper, Figure 2, Rules
+ * for Servers, Candidates).  The candidate's own vote may count only once it is durable.  So the
+ * candidate sends itself a vote reply, which the caller delivers after the disk write. */
 void become_candidate(struct raft *r)
 {
     set_term(r, r->term + 1);
@@ -114,7 +124,8 @@ void become_candidate(struct raft *r)
     msg->vote_reply.candidate = r->config.incarnation;
 }
 
-/* Figure 2, State, "Volatile state on leaders: (Reinitialized after election)". */
+/* Resets the "Volatile state on leaders: (Reinitialized after election)" of the paper's Figure 2,
+ * and appends the first entry of the new term. */
 void become_leader(struct raft *r)
 {
     ASSERT(r->role != RAFT_LEADER && r->vote == r->config.self);
@@ -128,5 +139,7 @@ void become_leader(struct raft *r)
         change_bootstrap(r);
     else
         append_noop(r);
-    r->heartbeat_deadline = r->now + r->config.heartbeat_ms; /* the no-op is the first */
+    /* The append that was just sent announces the new leader, so the first heartbeat can wait a
+     * whole interval. */
+    r->heartbeat_deadline = r->now + r->config.heartbeat_ms;
 }

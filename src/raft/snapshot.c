@@ -1,9 +1,10 @@
-/* snapshot.c - log compaction, and snapshots for followers whose next entry is compacted (§7;
+/* snapshot.c - log compaction, and snapshots for followers that need compacted entries (paper §7,
  * thesis chapter 5).
  *
- * The core never sees a snapshot.  A leader offers one; the follower's driver fetches it and
- * reports when it is complete.  So lost, repeated or late chunks do not matter here, and appends,
- * votes and elections continue meanwhile (B57). */
+ * The core never sees a snapshot's data.  The leader only offers a snapshot.  On the follower, the
+ * caller of raft_step fetches the snapshot, and reports RAFT_INSTALLED when it is complete.  So
+ * lost, repeated or late chunks do not matter here.  Appends, votes and elections continue during
+ * the download (known bug B57 in docs/internals/TESTING.md). */
 #include "progress.h"
 #include "raft_state.h"
 #include "raft_terms.h"
@@ -11,11 +12,12 @@
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
 
-/* ---- compaction */
+/* ---- Compacting the log */
 
-/* "once a server completes writing a snapshot, it may delete all log entries up through the last
- * included index", §7.  Only committed ones: a snapshot holds no others.  Term and index of the
- * last one are kept for the consistency check of the next append, and for elections (B58). */
+/* "Once a server completes writing a snapshot, it may delete all log entries up through the last
+ * included index" (paper §7).  A snapshot includes only committed entries, so no others may be
+ * deleted.  The index and term of the last deleted entry are kept, for the consistency check of the
+ * next append and for elections (known bug B58 in docs/internals/TESTING.md). */
 enum raft_status on_compacted(struct raft *r, raft_index last)
 {
     if (last > r->commit)
@@ -34,11 +36,14 @@ enum raft_status on_compacted(struct raft *r, raft_index last)
     return RAFT_OK;
 }
 
-/* ---- a leader */
+/* ---- Offering a snapshot, on the leader */
 
-/* "the leader must occasionally send snapshots to followers that lag behind", §7: when it "has
- * already discarded the next log entry that it needs to send".  An append needs the term of the
- * entry before its first; of base itself it is known, so next may be base + 1 and no less (B52). */
+/* "The leader must occasionally send snapshots to followers that lag behind", when it "has already
+ * discarded the next log entry that it needs to send" (paper §7).
+ *
+ * An append needs the term of the entry before its first one.  The term of the last compacted
+ * entry, `log.base`, is still known.  So an append can start at base + 1, but no earlier (known bug
+ * B52 in docs/internals/TESTING.md). */
 void snapshot_if_needed(struct raft *r, uint32_t slot)
 {
     struct progress *p = &r->progress[slot];
@@ -58,11 +63,12 @@ void snapshot_if_needed_all(struct raft *r)
         snapshot_if_needed(r, i);
 }
 
-/* A term index that has dropped terms may begin after the commit index: then no snapshot reaches
- * its base yet. */
 void snapshot_offer(struct raft *r, uint32_t slot)
 {
     r->progress[slot].probe_sent = true;
+    /* After thousands of terms without a commit, the core forgets the terms of uncommitted entries,
+     * and `log.base` passes the commit index.  No snapshot reaches that far until more is
+     * committed. */
     if (r->log.base > r->commit)
         return;
     struct raft_msg *msg = raft_message(r, RAFT_SNAPSHOT, r->slot_id[slot]);
@@ -70,11 +76,14 @@ void snapshot_offer(struct raft *r, uint32_t slot)
     msg->snapshot.base_term = r->log.base_term;
 }
 
-/* ---- a follower */
+/* ---- Receiving an offer, on a follower */
 
-/* A snapshot offer.  It may be outdated: the missing entries may have arrived since.  What is
- * committed here is in the leader's log (§5.4.3); if the entry at base is the leader's, everything
- * up to it is (Log Matching, §5.3).  Nothing is known of later entries. */
+/* The offer may be outdated, because the missing entries may have arrived since.  The follower then
+ * acknowledges what it has instead of fetching a snapshot.
+ *
+ * Its committed entries are in every leader's log (paper §5.4.3).  And if its entry at `base` has
+ * the leader's term, the logs match up to there (Log Matching, §5.3).  Later entries may differ, so
+ * they are not acknowledged. */
 void on_snapshot(struct raft *r, const struct raft_msg *msg)
 {
     raft_index base = msg->snapshot.base;
@@ -89,17 +98,21 @@ void on_snapshot(struct raft *r, const struct raft_msg *msg)
     reply->append_reply.match = base > r->commit ? base : r->commit;
 }
 
-/* ---- installing one */
+/* ---- Installing a snapshot */
 
-/* A leader has every committed entry.  A snapshot up to the commit index or less brings nothing
- * new, and installing it would undo committed entries (B51).  A snapshot of a later term was not
- * offered by any leader known here.  A log whose terms at `last` are forgotten cannot be compared:
- * it may hold entries after `last` that this server has acknowledged.
+/* Returns true if a snapshot that ends at `last` may replace this server's state.  These snapshots
+ * are refused:
  *
- * A server without a state needs any snapshot that its log continues from, or that is beyond its
- * log.  It has followed no leader, so its term may be behind. */
+ *   - Any snapshot on a leader, which already has every committed entry.
+ *   - One that ends at or before the commit index.  Installing it would undo committed entries
+ *     (known bug B51 in docs/internals/TESTING.md).
+ *   - One from a term above this server's, which no leader known here can have offered.
+ *   - One that ends before `log.base`.  The log's term at `last` is forgotten, so the server
+ *     cannot tell whether it must keep later entries that it has acknowledged. */
 static bool is_installable(const struct raft *r, raft_index last, raft_term last_term)
 {
+    /* A server that has lost its state takes any snapshot that leaves no gap before its log.  It
+     * has been ignoring all messages, so its own term may be behind the snapshot's. */
     if (r->stateless)
         return last <= RAFT_NUMBER_MAX && last_term > 0 && last_term <= RAFT_NUMBER_MAX &&
                (last > r->log.base || (last == r->log.base && last_term == r->log.base_term));
@@ -107,14 +120,16 @@ static bool is_installable(const struct raft *r, raft_index last, raft_term last
            last_term <= r->term && last >= r->log.base;
 }
 
-/* §7, InstallSnapshot RPC, Receiver implementation, 6: "If existing log entry has same index and
- * term as snapshot's last included entry, retain log entries following it and reply"; 7: "Discard
- * the entire log".  The discarded entries were never committed: they followed an entry at whose
- * index another one is committed.
+/* Implements rules 6 and 7 of the InstallSnapshot RPC (paper §7): "If existing log entry has same
+ * index and term as snapshot's last included entry, retain log entries following it and reply", and
+ * otherwise "Discard the entire log".  The discarded entries after `last` cannot be committed,
+ * because they follow an entry that conflicts with a committed one.
  *
- * Term and vote never go back (B3, B4).  As a rule the role stays: a candidate's request named
- * a log that has been replaced, but if that elects it, then no snapshot of an entry committed in an
- * earlier term can have been new to it. */
+ * The term never decreases, and the vote is kept (known bugs B3 and B4 in
+ * docs/internals/TESTING.md).  A candidate may stay a candidate, although its vote requests named
+ * the old log.  It can win only if that log had every entry committed in earlier terms.  So if it
+ * wins, the snapshot's new entries come from a later leader, and the candidate cannot commit
+ * anything. */
 enum raft_status on_installed(struct raft *r, raft_index last, raft_term last_term,
                               const struct raft_members *members)
 {
@@ -137,7 +152,8 @@ enum raft_status on_installed(struct raft *r, raft_index last, raft_term last_te
     r->update->save.base_term = last_term;
     r->update->save.keep = keep;
     members_install(r, last, members, keep);
-    if (r->role != RAFT_FOLLOWER && !may_campaign(r)) /* it is no longer a voter */
+    /* Give up an election if the snapshot's configuration has taken away this server's vote. */
+    if (r->role != RAFT_FOLLOWER && !may_campaign(r))
         become_follower(r, r->term, 0);
     if (r->leader != 0) {
         struct raft_msg *reply = raft_message(r, RAFT_APPEND_REPLY, r->leader);

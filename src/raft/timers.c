@@ -1,13 +1,15 @@
-/* timers.c - the timeouts, stretched to the latencies that the driver has measured.
+/* timers.c - computes the timeouts from the configured values and the measured latencies.
  *
- * Raft needs "broadcastTime << electionTimeout" (§5.6), and a broadcast includes a write to disk.
- * So a timeout is a multiple of what the awaited message needs, or the configured one if that is
- * longer.  No promise depends on these times (docs/internals/RAFT.md, "Timeouts"). */
+ * Raft needs "broadcastTime << electionTimeout" (paper §5.6), and a broadcast includes a write to
+ * disk.  So a timeout is a multiple of the time that the awaited message needs, or the configured
+ * timeout if that is longer.  Wrong measurements can only delay an election, because leases use the
+ * configured timeout alone (docs/internals/RAFT.md, "Timeouts"). */
 #include "raft_state.h"
 
 #include <holdfast/raft.h>
 
-enum { LATENCIES_MIN = 2, LATENCIES_MAX = 4 }; /* the range of a stretched timeout */
+/* On a slow network or disk, a timeout lasts between these multiples of the measured latency. */
+enum { LATENCIES_MIN = 2, LATENCIES_MAX = 4 };
 
 static raft_msec at_least(raft_msec floor_ms, raft_msec ms)
 {
@@ -29,7 +31,8 @@ raft_msec raft_commit_timeout(const struct raft *r)
     return at_least(r->config.election_max_ms, LATENCIES_MAX * commit_latency(r));
 }
 
-/* splitmix64 (Steele, Lea, Flood 2014): any seed gives a good sequence. */
+/* Returns the next pseudo-random number.  The generator is splitmix64 (Steele, Lea, Flood 2014),
+ * which gives a good sequence for any seed. */
 static uint64_t random_next(struct raft *r)
 {
     r->random += UINT64_C(0x9e3779b97f4a7c15);
@@ -39,7 +42,8 @@ static uint64_t random_next(struct raft *r)
     return z ^ (z >> 31);
 }
 
-/* "Election timeouts are chosen randomly from a fixed interval", §5.2: again for each wait. */
+/* "Election timeouts are chosen randomly from a fixed interval" (paper §5.2), so each wait draws a
+ * new random number. */
 void election_timer_reset(struct raft *r, enum election_wait wait)
 {
     r->timer.wait = wait;
@@ -47,11 +51,9 @@ void election_timer_reset(struct raft *r, enum election_wait wait)
     r->timer.random = random_next(r);
 }
 
-/* The deadline follows the measurements while the timer runs, so it recedes as long as the vote is
- * being written.  The spread grows too, or distant candidates would keep splitting the votes.
- *
- * A server that promised its vote to a leader does not vote for itself either.  The promise may
- * outlast the interval if the server ran with a longer timeout before its restart. */
+/* The deadline is computed from the latest latencies on each call, so it moves back while a slow
+ * disk is still writing a vote.  The random part grows with the latency too.  Otherwise distant
+ * candidates would time out almost together, and keep splitting the votes. */
 raft_msec election_deadline(const struct raft *r)
 {
     const struct raft_config *c = &r->config;
@@ -60,6 +62,8 @@ raft_msec election_deadline(const struct raft *r)
     raft_msec earliest = r->timer.since + at_least(c->election_min_ms, LATENCIES_MIN * latency);
     if (r->leader != 0)
         earliest += r->latency.pause_ms;
+    /* A server that promised a leader not to vote for others must not vote for itself either.  The
+     * promise can outlast the timeout if the server had a longer timeout before its restart. */
     if (earliest < r->promised_until)
         earliest = r->promised_until;
     raft_msec spread = c->election_max_ms - c->election_min_ms + 1;

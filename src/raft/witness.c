@@ -1,15 +1,24 @@
-/* witness.c - a voter without a log.  docs/internals/WITNESS.md numbers the rules.
+/* witness.c - both sides of the protocol for a witness, which is a voter that stores no log.
  *
- * To Raft, a witness is a follower that receives a whole prefix of the leader's log at once, keeps
- * only its last position, the mark, and never campaigns.  So quorums and the proof of §5.4.3 stay
- * as they are.  Rule 1, its vote, is in election.c. */
+ * In place of a log, a witness keeps a mark: the index and term of the last entry that it vouches
+ * for.  It votes only for candidates whose log reaches the mark, and never campaigns.  To Raft it
+ * is a follower that receives a whole prefix of the leader's log at once, so quorums and the safety
+ * proof (paper §5.4.3) stay as they are.  For example:
+ *
+ *     A (leader)    1 2 3 4 5 6     entries 5 and 6 are committed by A and W
+ *     B (down)      1 2 3 4         W refuses to vote for B until B has entry 6
+ *     W (witness)             6
+ *
+ * A mark ahead of B prevents a failover to B.  So the leader sends marks for uncommitted entries
+ * only while it cannot commit without them.  docs/internals/WITNESS.md has the numbered rules.
+ * Rule 1, on voting, is implemented in election.c. */
 #include "progress.h"
 #include "raft_state.h"
 #include "raft_terms.h"
 
 #include <holdfast/raft.h>
 
-/* ---- the witness */
+/* ---- On the witness */
 
 static void raise_mark(struct raft *r, struct raft_position position)
 {
@@ -24,7 +33,9 @@ static void save_mark(struct raft *r)
     r->mark_due = r->now + RAFT_MARK_SAVE_MS;
 }
 
-/* Rule 2.  Like any reply, this one waits for the write. */
+/* The witness stores the position (its mark) before it acknowledges it, as a follower would store
+ * entries.  raft_step holds the reply back until that write is durable (rule 2 in
+ * docs/internals/WITNESS.md). */
 void on_mark(struct raft *r, const struct raft_msg *msg)
 {
     struct raft_position position = { msg->mark.index, msg->term };
@@ -37,8 +48,10 @@ void on_mark(struct raft *r, const struct raft_msg *msg)
     reply->append_reply.match = position.index;
 }
 
-/* Rule 5.  Every electable log has the committed entries, so this refuses only a server that has
- * lost some.  Nothing is acknowledged, so the write can wait. */
+/* Raises the mark, the position that a candidate's log must reach to get this witness's vote, to
+ * the leader's commit index.  Every electable server has the committed entries, so this only shuts
+ * out a server that has lost data.  The witness acknowledges nothing here, so the disk write can
+ * wait (rule 5 in docs/internals/WITNESS.md). */
 void witness_on_heartbeat(struct raft *r, const struct raft_msg *msg)
 {
     raise_mark(r, (struct raft_position){ msg->heartbeat.commit, msg->heartbeat.commit_term });
@@ -51,7 +64,9 @@ void witness_save_if_due(struct raft *r)
         save_mark(r);
 }
 
-/* Rule 5.  A restart must not undo a refusal. */
+/* The witness is about to refuse a candidate whose log ends before `mark`.  If the mark on disk is
+ * too old to justify that refusal, save the current one.  Otherwise the witness could grant the
+ * same vote after a restart (rule 5 in docs/internals/WITNESS.md). */
 void witness_on_vote(struct raft *r, const struct raft_msg *msg)
 {
     struct raft_position candidate = { msg->vote.last, msg->vote.last_term };
@@ -59,8 +74,10 @@ void witness_on_vote(struct raft *r, const struct raft_msg *msg)
         save_mark(r);
 }
 
-/* ---- the leader */
+/* ---- On the leader */
 
+/* Returns true if the server can store new entries now: it is connected, has replied recently, and
+ * needs no snapshot. */
 static bool is_present(const struct raft *r, uint32_t slot)
 {
     const struct progress *p = &r->progress[slot];
@@ -68,7 +85,8 @@ static bool is_present(const struct raft *r, uint32_t slot)
                                r->now < contact_deadline(r, p->contact));
 }
 
-/* The index that would be committed if the witnesses had acknowledged `witnessed`. */
+/* Returns the highest index that a majority would have acknowledged, if every witness had
+ * acknowledged the index `witnessed`. */
 static raft_index stored_with(const struct raft *r, raft_index witnessed)
 {
     uint64_t match[RAFT_MEMBERS_MAX];
@@ -77,10 +95,20 @@ static raft_index stored_with(const struct raft *r, raft_index witnessed)
     return members_reached(r, match);
 }
 
-/* Rule 4.  A round ends when the voters with data have stored all that a mark could have committed
- * at its start.  While commits wait for them, any progress is enough; to catch up, they must finish
- * a round in time (thesis 4.2.1).  If they make steady progress but the rounds do not shrink, only
- * waiting for them restores the copies. */
+/* Decides whether commits need the witness (rule 4 in docs/internals/WITNESS.md).  `stored` is the
+ * highest index that a majority has without the witness.  `markable` is the highest index that a
+ * majority would have with it.
+ *
+ * The witness is needed at once if too few of the voters that store the log are reachable.  Their
+ * speed is judged in rounds, as for a new server in thesis 4.2.1.  A round ends when `stored`
+ * reaches the value that `markable` had at the round's start.
+ *
+ *   - While the witness is not needed, any progress ends the round too.  A round that lasts
+ *     longer than the timeout makes the witness needed.
+ *   - While it is needed, a round that ends within the timeout shows that the voters have
+ *     caught up, and ends the need.
+ *   - The need also ends if the voters progress steadily but their backlog does not shrink.
+ *     They can catch up only if new writes wait for them. */
 static void check_need(struct raft *r, raft_index stored, raft_index markable)
 {
     struct witness_use *use = &r->witness;
@@ -112,10 +140,14 @@ void witness_send_mark(struct raft *r, uint32_t slot)
     raft_message(r, RAFT_MARK, r->slot_id[slot])->mark.index = r->progress[slot].marked;
 }
 
-/* Rule 3: a mark ahead of the disks would make the witness refuse every candidate.
+/* Sends each witness a mark, which is the index up to which it should acknowledge the log.  The
+ * leader marks only entries that the witness's acknowledgement would commit, because they are
+ * already durable on enough other voters.  With a mark ahead of all logs, the witness would refuse
+ * every candidate (rule 3 in docs/internals/WITNESS.md).
  *
- * A mark on a committed entry prevents no failover.  So each no-op gets one, which shows that the
- * witness can store marks. */
+ * While the witness is not needed, the leader marks only its last no-op or configuration entry,
+ * once that is committed.  Such a mark cannot prevent a failover, and the reply proves that the
+ * witness's disk works. */
 void witness_advance(struct raft *r)
 {
     struct witness_use *use = &r->witness;
