@@ -50,12 +50,14 @@ bool log_due(uint64_t *last_ms)
 size_t body_size(const struct frame_queue *queue, uint32_t *n_frames)
 {
     size_t size = ENVELOPE_SIZE;
-    for (*n_frames = 0; *n_frames < queue->n; ++*n_frames) {
-        size_t more = frame_queue_at(queue, *n_frames)->size;
-        if (*n_frames > 0 && size + more > BODY_BYTES)
+    uint32_t n = 0;
+    for (; n < queue->n; n++) {
+        size_t frame_size = frame_queue_at(queue, n)->size;
+        if (n > 0 && size + frame_size > BODY_BYTES)
             break;
-        size += more;
+        size += frame_size;
     }
+    *n_frames = n;
     return size;
 }
 
@@ -80,7 +82,8 @@ void body_write(struct endpoint *endpoint, raft_id to, struct frame_queue *queue
     size_t before = evbuffer_get_length(out);
     for (uint32_t i = 0; i < n_frames; i++)
         http_add_blob(out, frame_queue_pop(queue));
-    endpoint->stats.bodies_out += n_frames > 0;
+    if (n_frames > 0)
+        endpoint->stats.bodies_out++;
     endpoint->stats.frames_out += n_frames;
     endpoint->stats.bytes_out += evbuffer_get_length(out) - before;
 }
@@ -128,7 +131,8 @@ static enum verdict decode_and_deliver(struct endpoint *endpoint, struct blob *b
         return VERDICT_REFUSED;
     }
     envelope->raft_addr = sender->raft_addr[0] != '\0' ? sender->raft_addr : NULL;
-    endpoint->stats.bodies_in += envelope->n_frames > 0;
+    if (envelope->n_frames > 0)
+        endpoint->stats.bodies_in++;
     endpoint->stats.frames_in += envelope->n_frames;
     endpoint->stats.bytes_in += body->size;
     struct slice frames = slice_of(body->data + ENVELOPE_SIZE, body->size - ENVELOPE_SIZE);

@@ -26,7 +26,8 @@ uint32_t frame_queue_push(struct frame_queue *queue, struct blob *frame)
         blob_unref(frame_queue_pop(queue));
         dropped++;
     }
-    queue->frames[(queue->first + queue->n++) % queue->n_max] = frame;
+    queue->frames[(queue->first + queue->n) % queue->n_max] = frame;
+    queue->n++;
     queue->bytes += frame->size;
     return dropped;
 }

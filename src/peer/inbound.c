@@ -62,7 +62,8 @@ struct stream {
     unsigned tls_generation;
     struct sender sender;
     bool pinged; /* True if a ping has arrived and has not been answered yet. */
-    size_t held; /* The bytes buffered for a batch of messages that is still incomplete. */
+    size_t
+        buffered_bytes; /* The bytes buffered for a batch of messages that is still incomplete. */
     uint64_t answered_ms;
 };
 
@@ -77,7 +78,9 @@ size_t inbound_error_body(void *transport, int status, const char *code, const c
                      "{\"error\":{\"code\":\"%s\",\"message\":\"%s\",\"hint\":\"this port is for "
                      "the nodes of the cluster; clients use the HTTP address\"}}\n",
                      code, message);
-    return n < 0 ? 0 : (size_t)n < size ? (size_t)n : size - 1;
+    if (n < 0)
+        return 0;
+    return (size_t)n < size ? (size_t)n : size - 1;
 }
 
 static void reply_error(struct http_request *request, int status, const char *code,
@@ -242,20 +245,23 @@ static bool take_body(struct stream *stream, struct blob *body)
 static bool on_input(void *arg, struct evbuffer *input)
 {
     struct stream *stream = arg;
-    struct blob *body;
     bool invalid = false;
     if (is_evicted(stream))
         return false;
-    while ((body = next_body(stream, input, &invalid)) != NULL)
+    for (;;) {
+        struct blob *body = next_body(stream, input, &invalid);
+        if (body == NULL)
+            break;
         if (!take_body(stream, body))
             return false;
+    }
     if (invalid)
         return false;
     note_input(stream);
     report_progress(stream);
-    stream->held = evbuffer_get_length(input);
+    stream->buffered_bytes = evbuffer_get_length(input);
     struct peer_links *peer = peer_table_find(stream->peers, stream->sender.expected);
-    if (peer != NULL && stream->held > 0)
+    if (peer != NULL && stream->buffered_bytes > 0)
         peer->partial_read_ms = clock_monotonic_ms();
     return true;
 }
@@ -309,7 +315,7 @@ static void limit_streams(struct endpoint *endpoint, raft_id from)
         if (stream->sender.expected != from)
             continue;
         n++;
-        if (largest == NULL || stream->held > largest->held)
+        if (largest == NULL || stream->buffered_bytes > largest->buffered_bytes)
             largest = stream;
     }
     if (n >= PEER_STREAMS_MAX)
@@ -365,7 +371,8 @@ void inbound_enforce_incumbents(struct endpoint *endpoint, struct peer_table *pe
             evict_predecessor(endpoint, peers->at[i]);
         if (incumbent->must_challenge)
             send_challenge(endpoint, incumbent);
-        incumbent->must_evict = incumbent->must_challenge = false;
+        incumbent->must_evict = false;
+        incumbent->must_challenge = false;
     }
 }
 
@@ -379,9 +386,12 @@ static void ask_for_call(struct endpoint *endpoint, const struct peer_links *pee
 {
     struct stream *stream;
     TAILQ_FOREACH (stream, &endpoint->streams, link) {
-        if (stream->sender.expected == peer->address.id && !is_evicted(stream) &&
-            strcmp(stream->sender.raft_addr, peer->address.text) == 0 &&
-            clock_monotonic_ms() < stream->answered_ms + endpoint->config.response_timeout_ms) {
+        if (stream->sender.expected != peer->address.id || is_evicted(stream))
+            continue;
+        bool has_current_address = strcmp(stream->sender.raft_addr, peer->address.text) == 0;
+        bool is_active =
+            clock_monotonic_ms() < stream->answered_ms + endpoint->config.response_timeout_ms;
+        if (has_current_address && is_active) {
             answer_with_ticket(stream, ANSWER_CALL + lane, ticket);
             return;
         }
@@ -393,10 +403,10 @@ static void ask_for_call(struct endpoint *endpoint, const struct peer_links *pee
  * asks the peer to do it.  Returns false if the peer's credentials are no longer accepted. */
 static bool check_tls(struct stream *stream)
 {
-    unsigned version = endpoint_tls_generation(stream->endpoint);
-    if (stream->tls_generation == version)
+    unsigned generation = endpoint_tls_generation(stream->endpoint);
+    if (stream->tls_generation == generation)
         return true;
-    stream->tls_generation = version;
+    stream->tls_generation = generation;
     answer(stream, &(unsigned char){ ANSWER_RENEW }, 1);
     return tls_is_accepted(stream->endpoint->config.tls, stream->bev);
 }
@@ -628,10 +638,11 @@ void inbound_request(struct endpoint *endpoint, const struct peer_table *peers,
 
 static void ask_peer(struct endpoint *endpoint, struct peer_links *peer)
 {
-    uint64_t ticket;
-    for (int lane = 0; lane < LANES; lane++)
-        if ((ticket = link_ticket(&peer->links[lane])) != 0)
+    for (int lane = 0; lane < LANES; lane++) {
+        uint64_t ticket = link_ticket(&peer->links[lane]);
+        if (ticket != 0)
             ask_for_call(endpoint, peer, (enum lane)lane, ticket);
+    }
 }
 
 /* Handles the response on a connection that this node opened at the peer's request.  The

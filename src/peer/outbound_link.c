@@ -81,7 +81,8 @@ static void disconnect(struct link *link)
     if (link->lane == LANE_CONTROL)
         path_on_peer_lost(&link->to->path);
     http_client_cancel(link->probe);
-    link->greeting = link->probe = NULL;
+    link->greeting = NULL;
+    link->probe = NULL;
     /* Clear the field first, so that on_tunnel_closed does not treat this close as a failure. */
     link->tunnel = NULL;
     if (tunnel != NULL) {
@@ -91,7 +92,8 @@ static void disconnect(struct link *link)
         bufferevent_free(link->bev);
     }
     link->bev = NULL;
-    link->outdated = link->padded = false;
+    link->outdated = false;
+    link->padded = false;
     link->state = LINK_CLOSED;
     link->pings = 0;
     event_del(link->timer);
@@ -125,8 +127,8 @@ static void note_failure(struct address *peer, const char *step, const char *why
 static void note_unreachable(struct address *peer, const char *step, const char *why)
 {
     note_failure(peer, step, why);
-    if (peer->reachable ||
-        (strcmp(peer->logged_why, why) != 0 && log_due(&peer->unreachable_logged_ms))) {
+    bool is_new_reason = strcmp(peer->logged_why, why) != 0;
+    if (peer->reachable || (is_new_reason && log_due(&peer->unreachable_logged_ms))) {
         log_info("peer unreachable", "peer=%016" PRIx64 " address=%s step=%s why=\"%s\"", peer->id,
                  peer->text, step, why);
         memcpy(peer->logged_why, peer->failure.why, sizeof peer->logged_why);
@@ -143,9 +145,8 @@ static void note_unreachable(struct address *peer, const char *step, const char 
 static void report_unsent(struct link *link)
 {
     const struct network_events *events = &link->endpoint->events;
-    struct blob *frame;
-    for (uint32_t n = link->queue.n; n > 0 && (frame = frame_queue_pop(&link->queue)) != NULL;
-         n--) {
+    for (uint32_t n = link->queue.n; n > 0 && link->queue.n > 0; n--) {
+        struct blob *frame = frame_queue_pop(&link->queue);
         if (events->on_unsent != NULL)
             events->on_unsent(events->arg, link->to->id, blob_slice(frame));
         blob_unref(frame);
@@ -205,8 +206,8 @@ static struct http_client_request request_on(const struct link *link)
 static void note_stall(struct link *link)
 {
     bool is_open = link->state != LINK_CONNECTING;
-    if (link->lane == LANE_BULK && peer_answers(link->to) &&
-        (is_open || !(link->one_way || link->to->control->one_way)))
+    bool can_dial = !link->one_way && !link->to->control->one_way;
+    if (link->lane == LANE_BULK && peer_answers(link->to) && (is_open || can_dial))
         path_on_stall(&link->to->path, is_open && !link->full_segments);
 }
 
@@ -234,7 +235,8 @@ static void write_bodies(struct link *link)
 {
     struct evbuffer *out = bufferevent_get_output(link->bev);
     while (link->queue.n > 0 && evbuffer_get_length(out) < UNWRITTEN_MAX) {
-        uint32_t n, size = htole32((uint32_t)body_size(&link->queue, &n));
+        uint32_t n;
+        uint32_t size = htole32((uint32_t)body_size(&link->queue, &n));
         require_memory(evbuffer_add(out, &size, sizeof size) == 0);
         body_write(link->endpoint, link->to->id, &link->queue, n, out);
     }
@@ -243,7 +245,8 @@ static void write_bodies(struct link *link)
 static void send_queued(struct link *link)
 {
     event_del(link->linger);
-    link->urgent = link->overflowed = false;
+    link->urgent = false;
+    link->overflowed = false;
     write_bodies(link);
     http_write_now(link->bev);
 }
@@ -510,9 +513,10 @@ static const char *const steps[] = { [HTTP_CLIENT_RESOLVE] = "resolve",
 bool link_next_key(const struct link *link, const struct http_client_response *response,
                    unsigned *key)
 {
-    return (response->failure == HTTP_CLIENT_UNTRUSTED ||
-            response->failure == HTTP_CLIENT_HANDSHAKE) &&
-           ++*key < tls_keys(link->endpoint->config.tls);
+    if (response->failure != HTTP_CLIENT_UNTRUSTED && response->failure != HTTP_CLIENT_HANDSHAKE)
+        return false;
+    *key += 1;
+    return *key < tls_keys(link->endpoint->config.tls);
 }
 
 static void on_no_response(struct link *link, const struct http_client_response *response)
@@ -737,7 +741,10 @@ static bool must_renew(struct link *link)
         return link->outdated || !link->one_way;
     if (link->pings == 0 && link->full_segments != wants_full_segments(link))
         return true;
-    return link->key > 0 && ++link->ticks > KEY_TICKS;
+    if (link->key == 0)
+        return false;
+    link->ticks++;
+    return link->ticks > KEY_TICKS;
 }
 
 static void on_timer(evutil_socket_t fd, short what, void *arg)
@@ -756,8 +763,10 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
         ping(link);
         /* The peer opened this connection, so test whether this node can connect to the peer by
          * now.  Each test uses the next cluster key. */
-        if (link->tunnel != NULL && link->probe == NULL)
-            link->probe = post_envelope(link, link->ticks++, "", on_probed, link);
+        if (link->tunnel != NULL && link->probe == NULL) {
+            link->probe = post_envelope(link, link->ticks, "", on_probed, link);
+            link->ticks++;
+        }
     }
 }
 

@@ -22,11 +22,11 @@ static void cancel_check(struct path *path)
     path->check = NULL;
 }
 
-void path_on_stall(struct path *path, bool despite_cure)
+void path_on_stall(struct path *path, bool had_small_segments)
 {
     bool is_blocked = path->state == PATH_BLOCKED;
     path->failed_trial =
-        (is_blocked && path->failed_trial) || (despite_cure && path->paddings_due > 0);
+        (is_blocked && path->failed_trial) || (had_small_segments && path->paddings_due > 0);
     path->paddings_due = PINGS_MAX;
     if (is_blocked)
         return;

@@ -40,9 +40,9 @@ struct path {
     struct http_client *check; /* The request that is testing full-size segments, or NULL. */
 };
 
-/* Records that the bulk connection has stalled, and enters PATH_BLOCKED.  `despite_cure` is true if
- * the connection was established and already used small TCP segments. */
-void path_on_stall(struct path *path, bool despite_cure);
+/* Records that the bulk connection has stalled, and enters PATH_BLOCKED.  `had_small_segments` is
+ * true if the connection was established and already used small TCP segments. */
+void path_on_stall(struct path *path, bool had_small_segments);
 /* Records that the peer has confirmed a block of padding, which shows that large messages
  * arrive. */
 void path_on_padding(struct path *path);

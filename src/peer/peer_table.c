@@ -68,7 +68,8 @@ void peer_table_forget(struct peer_table *peers, raft_id id)
         struct peer_links *peer = peers->at[i];
         if (peer->address.id != id)
             continue;
-        peers->at[i] = peers->at[--peers->n];
+        peers->n--;
+        peers->at[i] = peers->at[peers->n];
         peer->next_gone = peers->gone;
         peers->gone = peer;
         return;

@@ -62,10 +62,10 @@ static void on_iteration_end(evutil_socket_t fd, short what, void *arg)
     for (uint32_t i = 0; i < transport->peers.n; i++) {
         for (int lane = 0; lane < LANES; lane++) {
             struct link *link = &transport->peers.at[i]->links[lane];
-            bool lost = link->lost && transport->endpoint.started;
-            link->lost = link->lost && !lost;
-            if (lost)
+            if (link->lost && transport->endpoint.started) {
+                link->lost = false;
                 events->on_unreachable(events->arg, link->to->id, link->lane);
+            }
             link_flush(link);
         }
     }
