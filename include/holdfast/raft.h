@@ -124,12 +124,21 @@ struct raft_members {
  * too. */
 static inline bool raft_witnesses_are_valid(const struct raft_members *m)
 {
-    uint32_t next[2] = { 0 }, old[2] = { 0 }; /* Index 1 counts witnesses, index 0 the others. */
+    uint32_t witnesses = 0, with_log = 0, old_witnesses = 0, old_with_log = 0;
     for (uint32_t i = 0; i < m->n; i++) {
-        next[m->at[i].witness] += m->at[i].voter;
-        old[m->at[i].witness] += m->at[i].old_voter;
+        const struct raft_member *member = &m->at[i];
+        if (member->voter && member->witness)
+            witnesses++;
+        else if (member->voter)
+            with_log++;
+        if (member->old_voter && member->witness)
+            old_witnesses++;
+        else if (member->old_voter)
+            old_with_log++;
     }
-    return next[false] > 0 && next[true] <= 1 && (old[false] > 0 || !m->joint) && old[true] <= 1;
+    bool new_is_valid = with_log > 0 && witnesses <= 1;
+    bool old_is_valid = (old_with_log > 0 || !m->joint) && old_witnesses <= 1;
+    return new_is_valid && old_is_valid;
 }
 
 enum raft_kind {
@@ -541,8 +550,7 @@ enum raft_trace {
     /* The leader starts to search for the point where a follower's log matches: v = { follower,
      * match index, next index }. */
     RAFT_TRACE_PROBE,
-    /* A leadership transfer has progressed: v = { target, stage }.  The stage is 1 when the
-     * transfer begins, 2 when TimeoutNow is sent, and 3 when the transfer is aborted. */
+    /* A leadership transfer has progressed: v = { target, enum raft_transfer_stage }. */
     RAFT_TRACE_TRANSFER,
     /* The log has more than RAFT_RUNS_MAX terms, so the core has forgotten the oldest: v = { last
      * forgotten index }. */
@@ -559,6 +567,8 @@ enum raft_trace {
     RAFT_TRACE_INSTALLED,
     RAFT_TRACES
 };
+
+enum raft_transfer_stage { RAFT_TRANSFER_BEGUN = 1, RAFT_TRANSFER_SENT, RAFT_TRANSFER_ABORTED };
 
 enum raft_step_down_cause {
     RAFT_STEP_DOWN_TERM,   /* The leader saw a higher term. */

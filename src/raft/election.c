@@ -21,9 +21,10 @@ bool may_campaign(const struct raft *r)
      * with. */
     if (r->stateless || r->config.witness)
         return false;
-    bool may = slot_is_voter(r, r->self) || members_leaving(r);
-    return may && !members_have_other_incarnation(r, r->config.self, r->config.incarnation) &&
-           !r->stalled && r->term < RAFT_NUMBER_MAX && r->log.last < RAFT_NUMBER_MAX;
+    bool is_eligible = slot_is_voter(r, r->self) || members_leaving(r);
+    bool has_lost_disk = members_have_other_incarnation(r, r->config.self, r->config.incarnation);
+    bool has_numbers_left = r->term < RAFT_NUMBER_MAX && r->log.last < RAFT_NUMBER_MAX;
+    return is_eligible && !has_lost_disk && !r->stalled && has_numbers_left;
 }
 
 /* The only voter of a cluster need not wait for its election timeout, provided that its
@@ -31,9 +32,11 @@ bool may_campaign(const struct raft *r)
  * serving reads under its lease. */
 bool election_due(const struct raft *r)
 {
-    return r->now >= election_deadline(r) ||
-           (r->role == RAFT_FOLLOWER && r->members_index <= r->commit && raft_is_only_voter(r) &&
-            may_campaign(r));
+    if (r->now >= election_deadline(r))
+        return true;
+    bool is_config_committed = r->members_index <= r->commit;
+    return r->role == RAFT_FOLLOWER && is_config_committed && raft_is_only_voter(r) &&
+           may_campaign(r);
 }
 
 static void request_votes(struct raft *r, bool pre, bool transfer)
@@ -122,9 +125,11 @@ static bool may_vote(const struct raft *r, raft_id candidate)
  * trip, so that a server which cannot be elected does not block the others. */
 static bool has_precedence(const struct raft *r, const struct raft_msg *msg)
 {
-    return r->role == RAFT_PRECANDIDATE && r->now < r->timer.since + r->latency.round_trip_ms &&
-           r->config.self < msg->from && msg->term == r->term + 1 &&
-           msg->vote.last_term == terms_last(&r->log) && msg->vote.last == r->log.last;
+    bool has_just_asked =
+        r->role == RAFT_PRECANDIDATE && r->now < r->timer.since + r->latency.round_trip_ms;
+    bool is_same_election = msg->term == r->term + 1;
+    bool is_same_log = msg->vote.last_term == terms_last(&r->log) && msg->vote.last == r->log.last;
+    return has_just_asked && is_same_election && is_same_log && r->config.self < msg->from;
 }
 
 /* Answers a pre-vote like a real vote request, but changes no state (thesis 9.6).  A refusal
@@ -132,8 +137,9 @@ static bool has_precedence(const struct raft *r, const struct raft_msg *msg)
  * and would be refused for ever (issues canonical/raft #281 and openraft #1796). */
 static void on_pre_vote(struct raft *r, const struct raft_msg *msg)
 {
-    bool in_time = msg->term > r->term || (msg->term == r->term && may_vote(r, msg->from));
-    bool granted = in_time && !leader_is_alive(r) && up_to_date(r, msg) && !has_precedence(r, msg);
+    bool term_allows = msg->term > r->term || (msg->term == r->term && may_vote(r, msg->from));
+    bool granted =
+        term_allows && !leader_is_alive(r) && up_to_date(r, msg) && !has_precedence(r, msg);
     raft_emit(r, RAFT_TRACE_VOTE, msg->from, msg->term, granted, 1);
     struct raft_msg *reply = raft_message(r, RAFT_VOTE_REPLY, msg->from);
     reply->term = granted ? msg->term : r->term;

@@ -11,7 +11,7 @@
 
 /* Implements "If AppendEntries RPC received from new leader: convert to follower" (paper, Figure 2,
  * Candidates). */
-void follow(struct raft *r, raft_id leader)
+void follow_leader(struct raft *r, raft_id leader)
 {
     ASSERT(r->role != RAFT_LEADER);
     if (r->role != RAFT_FOLLOWER)
@@ -51,23 +51,25 @@ static bool differs(const struct raft *r, raft_index index, raft_term term)
            (index < r->log.base ? term > r->log.base_term : terms_at(&r->log, index) != term);
 }
 
-raft_index contradiction(const struct raft *r, const struct raft_msg *msg,
-                         const struct raft_entry *entries)
+raft_index find_contradiction(const struct raft *r, const struct raft_msg *msg,
+                              const struct raft_entry *entries)
 {
     if (msg->type == RAFT_SNAPSHOT)
         return differs(r, msg->snapshot.base, msg->snapshot.base_term) ? msg->snapshot.base : 0;
-    if (msg->type == RAFT_HEARTBEAT)
-        return msg->heartbeat.commit > 0 &&
-                       differs(r, msg->heartbeat.commit, msg->heartbeat.commit_term)
-                   ? msg->heartbeat.commit
-                   : 0;
-    raft_index settled = members_known_commit(r);
-    if (msg->type != RAFT_APPEND || msg->append.prev > settled)
+    if (msg->type == RAFT_HEARTBEAT) {
+        raft_index commit = msg->heartbeat.commit;
+        bool conflicts = commit > 0 && differs(r, commit, msg->heartbeat.commit_term);
+        return conflicts ? commit : 0;
+    }
+    raft_index committed = members_known_commit(r);
+    if (msg->type != RAFT_APPEND || msg->append.prev > committed)
         return 0;
     if (differs(r, msg->append.prev, msg->append.prev_term))
         return msg->append.prev;
-    raft_index first = msg->append.prev + 1 + first_new(r, msg, entries);
-    return first <= msg->append.prev + msg->append.n && first <= settled ? first : 0;
+    raft_index first_missing = msg->append.prev + 1 + first_new(r, msg, entries);
+    raft_index last_sent = msg->append.prev + msg->append.n;
+    bool would_overwrite_committed = first_missing <= last_sent && first_missing <= committed;
+    return would_overwrite_committed ? first_missing : 0;
 }
 
 /* Implements rule 2 of AppendEntries in the paper's Figure 2: "Reply false if log doesn't contain
@@ -139,7 +141,7 @@ static void commit_from_heartbeat(struct raft *r)
 
 void on_append(struct raft *r, const struct raft_msg *msg, const struct raft_entry *entries)
 {
-    follow(r, msg->from);
+    follow_leader(r, msg->from);
     if (!prev_matches(r, msg)) {
         append_refuse(r, msg);
         return;
@@ -161,7 +163,7 @@ void on_append(struct raft *r, const struct raft_msg *msg, const struct raft_ent
  * it arrives. */
 void on_heartbeat(struct raft *r, const struct raft_msg *msg)
 {
-    follow(r, msg->from);
+    follow_leader(r, msg->from);
     r->fewer_copies = msg->heartbeat.fewer_copies;
     r->bypassed = msg->heartbeat.bypassed;
     if (r->config.witness)

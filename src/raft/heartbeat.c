@@ -105,9 +105,9 @@ static void retry_replication(struct raft *r, uint32_t slot)
     } else if (p->state == PROGRESS_PROBE && p->probe_sent) {
         p->retried = true;
         replicate_probe_again(r, slot);
-    } else if (p->late) {
+    } else if (p->is_overdue) {
         p->retried = true;
-        replicate_check_tail(r, slot);
+        replicate_check_for_loss(r, slot);
     }
 }
 

@@ -61,14 +61,14 @@ static bool enter_joint(const struct raft_members *old, const struct raft_member
     joint->version = new->version;
     for (uint32_t i = 0; i < old->n; i++) {
         uint32_t k = members_find(new, old->at[i].id);
-        joint->at[joint->n++] =
-            (struct raft_member){ .id = old->at[i].id,
-                                  .incarnation =
-                                      k < new->n ? new->at[k].incarnation : old->at[i].incarnation,
-                                  .voter = k < new->n &&new->at[k].voter,
-                                  .witness = k < new->n ? new->at[k].witness : old->at[i].witness,
-                                  .old_voter = old->at[i].voter,
-                                  .leaving = k == new->n };
+        bool is_leaving = k == new->n;
+        const struct raft_member *member = is_leaving ? &old->at[i] : &new->at[k];
+        joint->at[joint->n++] = (struct raft_member){ .id = member->id,
+                                                      .incarnation = member->incarnation,
+                                                      .voter = !is_leaving && member->voter,
+                                                      .witness = member->witness,
+                                                      .old_voter = old->at[i].voter,
+                                                      .leaving = is_leaving };
     }
     for (uint32_t k = 0; k < new->n; k++) {
         if (members_find(old, new->at[k].id) < old->n)
@@ -113,7 +113,7 @@ static bool add_incarnations(const struct raft *r, struct raft_members *members)
 /* Returns true if `new` turns a witness (a member without a log) into a full member, or the
  * reverse.  That is forbidden, except for a learner whose data directory the leader has never
  * seen. */
-static bool changes_kind(const struct raft *r, const struct raft_members *new)
+static bool changes_witness_flag(const struct raft *r, const struct raft_members *new)
 {
     for (uint32_t i = 0; i < r->members.n; i++) {
         const struct raft_member *old = &r->members.at[i];
@@ -129,7 +129,8 @@ static bool changes_kind(const struct raft *r, const struct raft_members *new)
 
 static void append_members(struct raft *r, const struct raft_members *members)
 {
-    raft_index index = r->last_noop = r->log.last + 1;
+    raft_index index = r->log.last + 1;
+    r->last_noop = index;
     raft_save_entries(r, index, 0, 1);
     r->update->what |= RAFT_SAVE_MEMBERS;
     members_append(r, index, members);
@@ -176,7 +177,7 @@ enum raft_status on_change(struct raft *r, const struct raft_members *wanted)
         return RAFT_NOT_LEADER;
     struct raft_members new = *wanted, next;
     if (new.joint || new.version < r->members.version || !members_are_valid(&new) ||
-        changes_kind(r, &new))
+        changes_witness_flag(r, &new))
         return RAFT_INVALID;
     if (is_busy(r) || !add_incarnations(r, &new))
         return RAFT_BUSY;
@@ -202,7 +203,7 @@ static void step_down_removed(struct raft *r)
     uint32_t successor = transfer_most_advanced(r);
     if (r->transfer_to == 0 && successor < r->members.n) {
         raft_message(r, RAFT_TIMEOUT_NOW, r->members.at[successor].id);
-        raft_emit(r, RAFT_TRACE_TRANSFER, r->members.at[successor].id, 2, 0, 0);
+        raft_emit(r, RAFT_TRACE_TRANSFER, r->members.at[successor].id, RAFT_TRANSFER_SENT, 0, 0);
     }
     raft_emit(r, RAFT_TRACE_STEP_DOWN, RAFT_STEP_DOWN_REMOVED, r->term, 0, 0);
     become_follower(r, r->term, 0);

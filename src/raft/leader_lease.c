@@ -32,10 +32,10 @@ raft_msec lease_confirmed(const struct raft *r, raft_msec now)
 {
     if (r->role != RAFT_LEADER || !read_knows_commit(r))
         return 0;
-    raft_msec answered[RAFT_MEMBERS_MAX];
+    raft_msec followed_at[RAFT_MEMBERS_MAX];
     for (uint32_t i = 0; i < r->members.n; i++)
-        answered[i] = i == r->self ? now : r->progress[i].answered;
-    return members_reached(r, answered);
+        followed_at[i] = i == r->self ? now : r->progress[i].followed_at;
+    return members_reached(r, followed_at);
 }
 
 void lease_on_heartbeat_sent(struct raft *r, uint32_t slot, raft_msec confirmed,
@@ -45,7 +45,7 @@ void lease_on_heartbeat_sent(struct raft *r, uint32_t slot, raft_msec confirmed,
     /* Remember when this heartbeat was sent, unless an earlier one still awaits its reply. */
     if (p->timed_round == 0) {
         p->timed_round = r->round;
-        p->asked = r->now;
+        p->timed_sent_at = r->now;
     }
     /* If a majority last confirmed this leader before the follower's ping arrived, a newer leader
      * may have committed entries in between.  Report that gap, so that the follower does not
@@ -68,9 +68,9 @@ void lease_on_reply(struct raft *r, uint32_t slot, const struct raft_msg *reply)
         return;
     raft_msec promised = reply->heartbeat_reply.promise_ms;
     p->timed_round = 0;
-    p->answered = p->asked;
-    if (promised > 0 && p->promised_until < p->asked + without_margin(promised))
-        p->promised_until = p->asked + without_margin(promised);
+    p->followed_at = p->timed_sent_at;
+    if (promised > 0 && p->promised_until < p->timed_sent_at + without_margin(promised))
+        p->promised_until = p->timed_sent_at + without_margin(promised);
 }
 
 /* A leader has no lease before it has committed an entry of its own term.  Until then, its commit
@@ -95,9 +95,9 @@ raft_msec raft_lease(const struct raft *r)
 static void on_pong(struct raft *r, const struct raft_msg *heartbeat)
 {
     raft_msec behind = heartbeat->heartbeat.behind_ms;
-    if (behind > r->ping_sent || r->ping_sent - behind < r->fresh)
+    if (behind > r->ping_sent || r->ping_sent - behind < r->fresh_as_of)
         return;
-    r->fresh = r->ping_sent - behind;
+    r->fresh_as_of = r->ping_sent - behind;
     r->fresh_commit = heartbeat->heartbeat.commit;
 }
 
@@ -124,6 +124,6 @@ void lease_promise(struct raft *r, const struct raft_msg *heartbeat, struct raft
 raft_msec raft_freshness(const struct raft *r, raft_msec now, raft_index *commit)
 {
     raft_msec confirmed = lease_confirmed(r, now);
-    *commit = confirmed > r->fresh ? r->commit : r->fresh_commit;
-    return confirmed > r->fresh ? confirmed : r->fresh;
+    *commit = confirmed > r->fresh_as_of ? r->commit : r->fresh_commit;
+    return confirmed > r->fresh_as_of ? confirmed : r->fresh_as_of;
 }

@@ -33,8 +33,9 @@ void transfer_advance(struct raft *r)
     if (r->progress[raft_slot(r, r->transfer_to)].match < r->log.last)
         return;
     raft_message(r, RAFT_TIMEOUT_NOW, r->transfer_to);
-    r->transfer_sent = r->sent_timeout_now = true;
-    raft_emit(r, RAFT_TRACE_TRANSFER, r->transfer_to, 2, 0, 0);
+    r->transfer_sent = true;
+    r->sent_timeout_now = true;
+    raft_emit(r, RAFT_TRACE_TRANSFER, r->transfer_to, RAFT_TRANSFER_SENT, 0, 0);
 }
 
 enum raft_status on_transfer(struct raft *r, raft_id to)
@@ -50,7 +51,7 @@ enum raft_status on_transfer(struct raft *r, raft_id to)
     r->transfer_to = r->members.at[slot].id;
     r->transfer_sent = false;
     r->transfer_deadline = r->now + raft_commit_timeout(r);
-    raft_emit(r, RAFT_TRACE_TRANSFER, r->transfer_to, 1, 0, 0);
+    raft_emit(r, RAFT_TRACE_TRANSFER, r->transfer_to, RAFT_TRANSFER_BEGUN, 0, 0);
     transfer_advance(r);
     return RAFT_OK;
 }
@@ -59,7 +60,7 @@ enum raft_status on_transfer(struct raft *r, raft_id to)
  * aborts the transfer and resumes accepting client requests" (thesis 3.10). */
 void transfer_abort(struct raft *r)
 {
-    raft_emit(r, RAFT_TRACE_TRANSFER, r->transfer_to, 3, 0, 0);
+    raft_emit(r, RAFT_TRACE_TRANSFER, r->transfer_to, RAFT_TRANSFER_ABORTED, 0, 0);
     transfer_end(r);
 }
 

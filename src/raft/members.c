@@ -34,11 +34,14 @@ bool members_are_valid(const struct raft_members *m)
     for (uint32_t i = 0; i < m->n; i++) {
         if (!member_is_valid(m, i))
             return false;
-        voters += m->at[i].voter;
-        old_voters += m->at[i].old_voter;
+        if (m->at[i].voter)
+            voters++;
+        if (m->at[i].old_voter)
+            old_voters++;
     }
-    return voters >= 1 && voters <= RAFT_VOTERS_MAX && (old_voters >= 1) == m->joint &&
-           old_voters <= RAFT_VOTERS_MAX && raft_witnesses_are_valid(m);
+    bool has_voters = voters >= 1 && (old_voters >= 1 || !m->joint);
+    bool is_within_limit = voters <= RAFT_VOTERS_MAX && old_voters <= RAFT_VOTERS_MAX;
+    return has_voters && is_within_limit && raft_witnesses_are_valid(m);
 }
 
 uint32_t members_find(const struct raft_members *m, raft_id id)
@@ -142,8 +145,8 @@ static void add_slot(struct raft *r, raft_id id)
     uint32_t slot = r->n_slots++;
     r->slot_id[slot] = id;
     r->granted[slot] = 0;
-    r->left[slot].index = 0;
-    r->left[slot].until = 0;
+    r->departed[slot].index = 0;
+    r->departed[slot].until = 0;
     progress_init(&r->progress[slot], r->log.last + 1);
     if (id == r->config.self)
         r->self = slot;
@@ -165,7 +168,7 @@ static void add_departed(struct raft *r, raft_id id, raft_index index)
     if (r->n_slots == SLOTS_MAX)
         return;
     add_slot(r, id);
-    r->left[r->n_slots - 1].index = index;
+    r->departed[r->n_slots - 1].index = index;
 }
 
 /* Rebuilds the per-server arrays after the configuration has changed from `before` to `r->members`.
@@ -176,12 +179,12 @@ static void assign_slots(struct raft *r, const struct raft_members *before)
     struct progress progress[SLOTS_MAX];
     raft_id id[SLOTS_MAX];
     uint8_t granted[SLOTS_MAX];
-    struct departed left[SLOTS_MAX];
+    struct departed departed[SLOTS_MAX];
     uint32_t n = r->n_slots, self = r->self;
     memcpy(progress, r->progress, n * sizeof progress[0]);
     memcpy(id, r->slot_id, n * sizeof id[0]);
     memcpy(granted, r->granted, n * sizeof granted[0]);
-    memcpy(left, r->left, n * sizeof left[0]);
+    memcpy(departed, r->departed, n * sizeof departed[0]);
 
     add_members(r);
     for (uint32_t i = 0; i < n; i++) {
@@ -190,13 +193,13 @@ static void assign_slots(struct raft *r, const struct raft_members *before)
          * and would send it log entries. */
         bool was_witness = i < before->n && before->at[i].witness;
         if (slot == r->n_slots && i != self && !was_witness && r->role == RAFT_LEADER)
-            add_departed(r, id[i], left[i].index > 0 ? left[i].index : r->members_index);
+            add_departed(r, id[i], departed[i].index > 0 ? departed[i].index : r->members_index);
         if (slot == r->n_slots)
             continue;
         r->progress[slot] = progress[i];
         r->granted[slot] = granted[i];
         if (slot >= r->members.n)
-            r->left[slot].until = left[i].until;
+            r->departed[slot].until = departed[i].until;
     }
 }
 
@@ -225,7 +228,7 @@ static void remove_slot(struct raft *r, uint32_t slot)
     for (uint32_t i = slot; i < r->n_slots; i++) {
         r->slot_id[i] = r->slot_id[i + 1];
         r->granted[i] = r->granted[i + 1];
-        r->left[i] = r->left[i + 1];
+        r->departed[i] = r->departed[i + 1];
         r->progress[i] = r->progress[i + 1];
     }
     if (r->self > slot)
@@ -237,13 +240,14 @@ static void remove_slot(struct raft *r, uint32_t slot)
  * majority. */
 void members_forget_departed(struct raft *r)
 {
-    for (uint32_t i = r->n_slots; i-- > r->members.n;) {
-        struct departed *left = &r->left[i];
-        if (!has_departed(r, i) || left->index > r->commit)
+    for (uint32_t end = r->n_slots; end > r->members.n; end--) {
+        uint32_t i = end - 1;
+        struct departed *departed = &r->departed[i];
+        if (!has_departed(r, i) || departed->index > r->commit)
             continue;
-        if (left->until == 0)
-            left->until = r->now + DEPARTED_TIMEOUTS * raft_commit_timeout(r);
-        else if (r->now >= left->until)
+        if (departed->until == 0)
+            departed->until = r->now + DEPARTED_TIMEOUTS * raft_commit_timeout(r);
+        else if (r->now >= departed->until)
             remove_slot(r, i);
     }
 }
@@ -266,7 +270,8 @@ static void use_latest(struct raft *r)
         return; /* During raft_init there is no update in which to report the change. */
     uint32_t voters = 0;
     for (uint32_t i = 0; i < r->members.n; i++)
-        voters += r->members.at[i].voter;
+        if (r->members.at[i].voter)
+            voters++;
     r->update->what |= RAFT_NEW_MEMBERS;
     raft_emit(r, RAFT_TRACE_MEMBERS, r->members_index, r->members.n, voters, r->members.joint);
 }

@@ -6,7 +6,20 @@
 
 static void inflight_clear(struct progress *p)
 {
-    p->inflight_head = p->inflight_n = 0;
+    p->inflight_head = 0;
+    p->inflight_n = 0;
+}
+
+/* Returns the last index of the newest append in flight.  At least one must be in flight. */
+static raft_index inflight_newest(const struct progress *p)
+{
+    return p->inflight[(p->inflight_head + p->inflight_n - 1) % RAFT_INFLIGHT_MAX];
+}
+
+static void inflight_push(struct progress *p, raft_index last)
+{
+    p->inflight[(p->inflight_head + p->inflight_n) % RAFT_INFLIGHT_MAX] = last;
+    p->inflight_n++;
 }
 
 void progress_init(struct progress *p, raft_index next)
@@ -18,7 +31,9 @@ void progress_become_probe(struct progress *p)
 {
     p->resent = true;
     p->state = PROGRESS_PROBE;
-    p->probe_sent = p->probe_empty = p->late = false;
+    p->probe_sent = false;
+    p->probe_empty = false;
+    p->is_overdue = false;
     p->next = p->match + 1;
     inflight_clear(p);
 }
@@ -26,7 +41,8 @@ void progress_become_probe(struct progress *p)
 void progress_become_replicate(struct progress *p)
 {
     p->state = PROGRESS_REPLICATE;
-    p->probe_sent = p->late = false;
+    p->probe_sent = false;
+    p->is_overdue = false;
     p->next = p->match + 1;
     p->heartbeat_match = p->match;
     p->heartbeat_next = p->next;
@@ -36,7 +52,9 @@ void progress_become_replicate(struct progress *p)
 void progress_become_snapshot(struct progress *p)
 {
     p->state = PROGRESS_SNAPSHOT;
-    p->probe_sent = p->probe_empty = p->late = false;
+    p->probe_sent = false;
+    p->probe_empty = false;
+    p->is_overdue = false;
     p->next = p->match + 1;
     inflight_clear(p);
 }
@@ -45,8 +63,7 @@ void progress_sent(struct progress *p, raft_index last)
 {
     ASSERT(p->state == PROGRESS_REPLICATE && p->inflight_n < RAFT_INFLIGHT_MAX);
     ASSERT(last >= p->next);
-    p->inflight[(p->inflight_head + p->inflight_n) % RAFT_INFLIGHT_MAX] = last;
-    p->inflight_n++;
+    inflight_push(p, last);
     p->next = last + 1;
 }
 
@@ -59,21 +76,16 @@ void progress_sent_partly(struct progress *p, raft_index last)
          * PROGRESS_REPLICATE advances `next` when it sends. */
         return;
     bool shortened = false;
-    while (p->inflight_n > 0 &&
-           p->inflight[(p->inflight_head + p->inflight_n - 1) % RAFT_INFLIGHT_MAX] > last) {
+    while (p->inflight_n > 0 && inflight_newest(p) > last) {
         p->inflight_n--;
         shortened = true;
     }
     p->next = last + 1;
     if (p->heartbeat_next > p->next)
         p->heartbeat_next = p->next;
-    bool ends_there =
-        p->inflight_n > 0 &&
-        p->inflight[(p->inflight_head + p->inflight_n - 1) % RAFT_INFLIGHT_MAX] == last;
-    if (shortened && last > p->match && !ends_there) {
-        p->inflight[(p->inflight_head + p->inflight_n) % RAFT_INFLIGHT_MAX] = last;
-        p->inflight_n++;
-    }
+    bool ends_there = p->inflight_n > 0 && inflight_newest(p) == last;
+    if (shortened && last > p->match && !ends_there)
+        inflight_push(p, last);
 }
 
 bool progress_matched(struct progress *p, raft_index match)
@@ -95,8 +107,9 @@ bool progress_matched(struct progress *p, raft_index match)
 
 void progress_on_heartbeat(struct progress *p)
 {
-    p->late = p->state == PROGRESS_REPLICATE && p->match == p->heartbeat_match &&
-              p->match + 1 < p->heartbeat_next;
+    bool was_waiting = p->match + 1 < p->heartbeat_next;
+    bool has_advanced = p->match != p->heartbeat_match;
+    p->is_overdue = p->state == PROGRESS_REPLICATE && was_waiting && !has_advanced;
     p->retried = false;
     /* Allow another resend, because the resent appends may have been lost too. */
     p->resent = false;

@@ -40,7 +40,7 @@ struct progress {
     bool probe_empty;
     /* True if appends have gone unanswered for a whole heartbeat interval.  It is updated once per
      * interval, and is only set in PROGRESS_REPLICATE. */
-    bool late;
+    bool is_overdue;
     /* True if the leader has already repeated an unanswered message in this heartbeat interval. */
     bool retried;
     /* True if the leader has gone back to resend the appends in flight.  Further refusals are then
@@ -57,10 +57,10 @@ struct progress {
      * is that heartbeat's sequence number, or 0 if none is being timed.  A reply to that heartbeat
      * or to a later one ends the measurement. */
     uint64_t timed_round;
-    raft_msec asked; /* When the heartbeat `timed_round` was sent. */
+    raft_msec timed_sent_at; /* When the heartbeat `timed_round` was sent. */
     /* The send time of the last timed heartbeat that the member answered, or 0.  The member still
      * followed this leader after that time. */
-    raft_msec answered;
+    raft_msec followed_at;
     /* The member has promised to vote for no other server until this time, on the leader's
      * clock. */
     raft_msec promised_until;
@@ -95,8 +95,8 @@ void progress_sent_partly(struct progress *p, raft_index last);
  * `p->match`. */
 bool progress_matched(struct progress *p, raft_index match);
 
-/* Call once per heartbeat interval.  Detects appends that have gone unanswered (`late`), and allows
- * one more retry. */
+/* Call once per heartbeat interval.  Detects appends that have gone unanswered (`is_overdue`), and
+ * allows one more retry. */
 void progress_on_heartbeat(struct progress *p);
 
 #endif

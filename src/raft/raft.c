@@ -43,6 +43,7 @@ void raft_init(struct raft *r, const struct raft_config *config, const struct ra
     memset(r, 0, sizeof *r);
     r->config = *config;
     r->now = now;
+    /* Mix in the id, so that servers with the same seed draw different election timeouts. */
     r->random = config->seed ^ (config->self * UINT64_C(0x9e3779b97f4a7c15));
     bool forgot = terms_init(&r->log, boot->base_index, boot->base_term, boot->last_index,
                              boot->runs, boot->n_runs);
@@ -56,7 +57,8 @@ void raft_init(struct raft *r, const struct raft_config *config, const struct ra
     r->vote = boot->vote;
     r->commit = boot->commit;
     r->stateless = boot->stateless;
-    r->mark = r->saved_mark = boot->mark;
+    r->mark = boot->mark;
+    r->saved_mark = boot->mark;
     if (forgot)
         raft_emit(r, RAFT_TRACE_TERMS_DROPPED, r->log.base, 0, 0, 0);
     r->role = RAFT_FOLLOWER;
@@ -219,8 +221,10 @@ static raft_ticket ticket_before(const struct raft *r, const struct raft_msg *ms
 
 static void issue_ticket(struct raft *r, struct raft_update *update)
 {
-    if (update->what & (RAFT_SAVE_VOTE | RAFT_SAVE_ENTRIES | RAFT_SAVE_BASE | RAFT_SAVE_MARK))
-        update->ticket = ++r->ticket;
+    if (update->what & (RAFT_SAVE_VOTE | RAFT_SAVE_ENTRIES | RAFT_SAVE_BASE | RAFT_SAVE_MARK)) {
+        r->ticket++;
+        update->ticket = r->ticket;
+    }
     if (update->what & RAFT_SAVE_VOTE)
         r->vote_ticket = update->ticket;
     for (uint32_t i = 0; i < update->n_msgs; i++)
@@ -248,11 +252,13 @@ enum raft_status raft_step(struct raft *r, const struct raft_event *event,
     update->what = 0;
     update->ticket = 0;
     update->save.first = 0;
-    update->save.skip = update->save.n = 0;
+    update->save.skip = 0;
+    update->save.n = 0;
     update->save.base = 0;
     update->save.base_term = 0;
     update->save.keep = false;
-    update->n_msgs = update->n_reads = 0;
+    update->n_msgs = 0;
+    update->n_reads = 0;
     r->update = update;
     r->now = event->now;
     r->first_version = event->first_version;

@@ -71,13 +71,13 @@ struct raft {
     /* The log index of `members`, or 0 if it came from raft_boot.members. */
     raft_index members_index;
 
-    /* A slot is a server's position in the arrays `slot_id`, `left`, `granted` and `progress`.  The
-     * members come first, in the order of `members`.  Next is this server, if it is not a member.
-     * On a leader, recently removed servers follow in any order. */
+    /* A slot is a server's position in the arrays `slot_id`, `departed`, `granted` and `progress`.
+     * The members come first, in the order of `members`.  Next is this server, if it is not a
+     * member. On a leader, recently removed servers follow in any order. */
     uint32_t n_slots;
     uint32_t self; /* The slot of this server. */
     raft_id slot_id[SLOTS_MAX];
-    struct departed left[SLOTS_MAX];
+    struct departed departed[SLOTS_MAX];
 
     /* The persistent state of the paper's Figure 2.  These fields change before the caller has
      * written the change to disk, so messages that depend on them wait for that write. */
@@ -86,14 +86,14 @@ struct raft {
     /* Holds only the term of each entry.  No entry has a term above `term`. */
     struct raft_terms log;
 
-    /* Until the time `jump_reset_at`, a single peer can raise the term at most to `jump_limit`.
+    /* Until the time `term_limit_until`, a single peer can raise the term at most to `term_limit`.
      * This protects against a faulty peer (follow_term in role.c). */
-    raft_term jump_limit;
-    raft_msec jump_reset_at;
-    /* The last member that sent a term above `jump_limit`, and the term that it sent.  Both are 0
+    raft_term term_limit;
+    raft_msec term_limit_until;
+    /* The last member that sent a term above `term_limit`, and the term that it sent.  Both are 0
      * if no member has done so. */
-    raft_id far_from;
-    raft_term far_term;
+    raft_id high_term_from;
+    raft_term high_term;
 
     raft_ticket ticket; /* The sequence number of the newest disk write that was requested. */
     /* The sequence number of the newest disk write that saves the term or the vote. */
@@ -128,7 +128,7 @@ struct raft {
     uint64_t ping;
     raft_msec ping_sent;
     /* The index `fresh_commit` covers every entry that was committed before this time. */
-    raft_msec fresh;
+    raft_msec fresh_as_of;
     raft_index fresh_commit;
 
     /* These flags are copied to struct raft_update, which explains them. */
@@ -270,18 +270,18 @@ void on_vote_reply(struct raft *r, const struct raft_msg *msg);
 /* ---- follower.c: entries and heartbeats received */
 /* The first index at which a leader's append, heartbeat or snapshot offer contradicts an entry
  * committed here; 0: none. */
-raft_index contradiction(const struct raft *r, const struct raft_msg *msg,
-                         const struct raft_entry *entries);
+raft_index find_contradiction(const struct raft *r, const struct raft_msg *msg,
+                              const struct raft_entry *entries);
 void append_refuse(struct raft *r, const struct raft_msg *msg);
 void on_append(struct raft *r, const struct raft_msg *msg, const struct raft_entry *entries);
-void follow(struct raft *r, raft_id leader); /* a message shows that it leads this term */
+void follow_leader(struct raft *r, raft_id leader); /* a message shows that it leads this term */
 void on_heartbeat(struct raft *r, const struct raft_msg *msg);
 
 /* ---- replication.c: a leader's log to its followers */
 void replicate_to(struct raft *r, uint32_t slot);
 void replicate_to_all(struct raft *r);
 void replicate_probe_again(struct raft *r, uint32_t slot);
-void replicate_check_tail(struct raft *r, uint32_t slot);
+void replicate_check_for_loss(struct raft *r, uint32_t slot);
 void replicate_to_self(struct raft *r);
 struct progress *replicate_note_reply(struct raft *r, const struct raft_msg *msg);
 bool append_reply_is_possible(const struct raft *r, const struct raft_msg *msg);

@@ -111,8 +111,8 @@ void terms_compact(struct raft_terms *terms, raft_index index)
     uint32_t gone = run_of(terms, index);
     terms->base_term = run_at(terms, gone)->term;
     terms->base = index;
-    bool ends_there =
-        index == (gone + 1 < terms->n ? run_at(terms, gone + 1)->first - 1 : terms->last);
+    raft_index run_end = gone + 1 < terms->n ? run_at(terms, gone + 1)->first - 1 : terms->last;
+    bool ends_there = index == run_end;
     if (ends_there)
         gone++;
     terms->head = (terms->head + gone) % RAFT_RUNS_MAX;
@@ -124,9 +124,11 @@ void terms_compact(struct raft_terms *terms, raft_index index)
 void terms_reset(struct raft_terms *terms, raft_index base, raft_term base_term)
 {
     ASSERT((base == 0) == (base_term == 0));
-    terms->base = terms->last = base;
+    terms->base = base;
+    terms->last = base;
     terms->base_term = base_term;
-    terms->head = terms->n = 0;
+    terms->head = 0;
+    terms->n = 0;
 }
 
 raft_index terms_find(const struct raft_terms *terms, raft_index index, raft_term term)

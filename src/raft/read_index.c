@@ -72,7 +72,8 @@ enum raft_status on_read(struct raft *r, uint64_t tag)
         return RAFT_NOT_LEADER;
     if (r->n_reads == RAFT_READS_MAX)
         return RAFT_BUSY;
-    struct pending_read *read = read_at(r, r->n_reads++);
+    struct pending_read *read = read_at(r, r->n_reads);
+    r->n_reads++;
     *read = (struct pending_read){ .tag = tag };
     if (!read_knows_commit(r))
         return RAFT_OK;

@@ -125,8 +125,10 @@ static bool is_non_member_reply(const struct raft *r, const struct raft_msg *msg
 static bool is_possible(const struct raft *r, const struct raft_msg *msg)
 {
     bool this_term = msg->term == r->term;
-    if (r->config.witness ? msg->type == RAFT_APPEND || msg->type == RAFT_SNAPSHOT
-                          : msg->type == RAFT_MARK)
+    bool needs_log = msg->type == RAFT_APPEND || msg->type == RAFT_SNAPSHOT;
+    if (r->config.witness && needs_log)
+        return false;
+    if (!r->config.witness && msg->type == RAFT_MARK)
         return false;
     /* A term has at most one leader (Election Safety, Figure 3 of the paper). */
     if (is_leader_message(msg) && this_term && r->leader != 0 && r->leader != msg->from)
@@ -145,8 +147,8 @@ static void refuse_stale(struct raft *r, const struct raft_msg *msg)
     if (msg->type == RAFT_APPEND) {
         append_refuse(r, msg);
     } else if (msg->type == RAFT_HEARTBEAT) {
-        raft_message(r, RAFT_HEARTBEAT_REPLY, msg->from)->heartbeat_reply.round =
-            msg->heartbeat.round;
+        struct raft_msg *reply = raft_message(r, RAFT_HEARTBEAT_REPLY, msg->from);
+        reply->heartbeat_reply.round = msg->heartbeat.round;
     } else {
         raft_emit(r, RAFT_TRACE_IGNORED, msg->type, msg->from, msg->term, r->term);
     }
@@ -159,7 +161,7 @@ static void refuse_stale(struct raft *r, const struct raft_msg *msg)
 static bool contradicts(struct raft *r, const struct raft_msg *msg,
                         const struct raft_entry *entries)
 {
-    raft_index at = msg->term >= r->term ? contradiction(r, msg, entries) : 0;
+    raft_index at = msg->term >= r->term ? find_contradiction(r, msg, entries) : 0;
     if (at == 0)
         return false;
     r->update->what |= RAFT_CONTRADICTED;
@@ -226,13 +228,14 @@ enum raft_status on_message(struct raft *r, const struct raft_msg *msg,
     /* Two kinds of message are exempt from the usual comparison of terms.  For a vote request,
      * on_vote decides whether to adopt the term.  A granted pre-vote echoes a future term, which
      * must not be adopted. */
-    bool own_rule = msg->type == RAFT_VOTE || (msg->type == RAFT_VOTE_REPLY &&
-                                               msg->vote_reply.pre && msg->vote_reply.granted);
-    if (!own_rule && msg->term < r->term) {
+    bool is_granted_pre_vote =
+        msg->type == RAFT_VOTE_REPLY && msg->vote_reply.pre && msg->vote_reply.granted;
+    bool is_exempt = msg->type == RAFT_VOTE || is_granted_pre_vote;
+    if (!is_exempt && msg->term < r->term) {
         refuse_stale(r, msg);
         return RAFT_OK;
     }
-    if (!own_rule && msg->term > r->term &&
+    if (!is_exempt && msg->term > r->term &&
         !follow_term(r, msg, is_leader_message(msg) ? msg->from : 0))
         return RAFT_OK;
     handle(r, msg, entries);

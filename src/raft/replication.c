@@ -47,7 +47,7 @@ void replicate_probe_again(struct raft *r, uint32_t slot)
     send_probe(r, slot, false);
 }
 
-void replicate_check_tail(struct raft *r, uint32_t slot)
+void replicate_check_for_loss(struct raft *r, uint32_t slot)
 {
     append_message(r, slot, r->progress[slot].next - 1, 0);
 }
@@ -221,10 +221,11 @@ static void on_refused(struct raft *r, uint32_t slot, const struct raft_msg *msg
      * leader is now probing another index, or if the leader has already gone back to resend.  One
      * lost append makes the follower refuse all later ones, and each of those refusals would
      * otherwise trigger another resend. */
-    bool late = prev <= p->match || prev >= p->next || msg->append_reply.conflict < p->match ||
-                (p->state == PROGRESS_PROBE ? prev != p->next - 1 : p->resent) ||
-                p->state == PROGRESS_SNAPSHOT;
-    if (late) {
+    bool is_acknowledged_since = prev <= p->match || msg->append_reply.conflict < p->match;
+    bool has_gone_back = p->state == PROGRESS_PROBE ? prev != p->next - 1 : p->resent;
+    bool is_stale =
+        is_acknowledged_since || prev >= p->next || has_gone_back || p->state == PROGRESS_SNAPSHOT;
+    if (is_stale) {
         raft_emit(r, RAFT_TRACE_IGNORED, msg->type, msg->from, msg->term, r->term);
         return;
     }
@@ -262,8 +263,7 @@ void on_append_reply(struct raft *r, const struct raft_msg *msg)
     if (r->role != RAFT_LEADER)
         /* This reply committed the leader's own removal, and the leader has stepped down. */
         return;
-    /* If this reply committed the removal of a witness that sent it, the sender's slot no longer
-     * exists. */
+    /* The sender's slot may be gone: it was a witness, and this reply led to its removal. */
     if (slot < r->n_slots)
         replicate_to(r, slot);
     transfer_advance(r);
@@ -282,7 +282,8 @@ enum raft_status on_unreachable(struct raft *r, raft_id peer)
         if (p->state == PROGRESS_REPLICATE)
             become_probe(r, slot);
         snapshot_if_needed(r, slot);
-        p->probe_sent = p->unreachable = true;
+        p->probe_sent = true;
+        p->unreachable = true;
     }
     return RAFT_OK;
 }

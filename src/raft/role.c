@@ -14,7 +14,8 @@ static uint32_t granted_count(const struct raft *r)
     enum grant grant = r->role == RAFT_PRECANDIDATE ? GRANT_PRE_VOTE : GRANT_VOTE;
     uint32_t count = 0;
     for (uint32_t i = 0; i < r->members.n; i++)
-        count += slot_is_voter(r, i) && (r->granted[i] & grant) != 0;
+        if (slot_is_voter(r, i) && (r->granted[i] & grant) != 0)
+            count++;
     return count;
 }
 
@@ -75,22 +76,25 @@ void become_follower(struct raft *r, raft_term term, raft_id leader)
  * lost. */
 bool follow_term(struct raft *r, const struct raft_msg *msg, raft_id leader)
 {
-    if (r->now >= r->jump_reset_at) {
-        r->jump_reset_at = r->now + r->config.election_min_ms;
-        r->jump_limit = r->term + RAFT_TERM_JUMP_MAX;
+    if (r->now >= r->term_limit_until) {
+        r->term_limit_until = r->now + r->config.election_min_ms;
+        r->term_limit = r->term + RAFT_TERM_JUMP_MAX;
     }
-    raft_term reach = r->jump_limit;
-    if (msg->term > reach && raft_slot(r, msg->from) < r->members.n) {
-        raft_term both = msg->term < r->far_term ? msg->term : r->far_term;
-        if (r->far_from != msg->from && both > reach)
-            reach = both;
-        r->far_from = msg->from;
-        r->far_term = msg->term;
+    raft_term allowed = r->term_limit;
+    bool is_from_member = raft_slot(r, msg->from) < r->members.n;
+    if (msg->term > allowed && is_from_member) {
+        raft_term reached_by_both = msg->term < r->high_term ? msg->term : r->high_term;
+        if (r->high_term_from != msg->from && reached_by_both > allowed)
+            allowed = reached_by_both;
+        r->high_term_from = msg->from;
+        r->high_term = msg->term;
     }
-    bool near = msg->term <= reach;
-    if (near || reach > r->term)
-        become_follower(r, near ? msg->term : reach, near ? leader : 0);
-    return near;
+    bool is_allowed = msg->term <= allowed;
+    if (is_allowed)
+        become_follower(r, msg->term, leader);
+    else if (allowed > r->term)
+        become_follower(r, allowed, 0);
+    return is_allowed;
 }
 
 /* Begins the PreVote phase (thesis 9.6).  The server forgets its leader.  Otherwise, after the

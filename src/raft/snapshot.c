@@ -87,7 +87,7 @@ void snapshot_offer(struct raft *r, uint32_t slot)
 void on_snapshot(struct raft *r, const struct raft_msg *msg)
 {
     raft_index base = msg->snapshot.base;
-    follow(r, msg->from);
+    follow_leader(r, msg->from);
     bool have = base <= r->commit || terms_at(&r->log, base) == msg->snapshot.base_term;
     if (!have) {
         r->update->what |= RAFT_FETCH;

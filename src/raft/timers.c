@@ -56,6 +56,7 @@ void election_timer_reset(struct raft *r, enum election_wait wait)
  * candidates would time out almost together, and keep splitting the votes. */
 raft_msec election_deadline(const struct raft *r)
 {
+    enum { FRACTION_BITS = 16 };
     const struct raft_config *c = &r->config;
     raft_msec latency =
         r->timer.wait == WAIT_FOR_VOTES ? commit_latency(r) : r->latency.round_trip_ms;
@@ -67,6 +68,12 @@ raft_msec election_deadline(const struct raft *r)
     if (earliest < r->promised_until)
         earliest = r->promised_until;
     raft_msec spread = c->election_max_ms - c->election_min_ms + 1;
-    raft_msec stretch = at_least(spread, (LATENCIES_MAX - LATENCIES_MIN) * latency) - spread;
-    return earliest + r->timer.random % spread + (stretch * (r->timer.random >> 48) >> 16);
+    raft_msec latency_spread = (LATENCIES_MAX - LATENCIES_MIN) * latency;
+    raft_msec extra_spread = at_least(spread, latency_spread) - spread;
+    raft_msec random_ms = r->timer.random % spread;
+    /* The top 16 random bits, read as a fraction between 0 and 1, select a part of the extra range.
+     */
+    uint64_t fraction = r->timer.random >> (64 - FRACTION_BITS);
+    raft_msec random_extra_ms = (extra_spread * fraction) >> FRACTION_BITS;
+    return earliest + random_ms + random_extra_ms;
 }

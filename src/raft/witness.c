@@ -39,7 +39,7 @@ static void save_mark(struct raft *r)
 void on_mark(struct raft *r, const struct raft_msg *msg)
 {
     struct raft_position position = { msg->mark.index, msg->term };
-    follow(r, msg->from);
+    follow_leader(r, msg->from);
     raise_mark(r, position);
     if (raft_is_before(r->saved_mark, position))
         save_mark(r);
@@ -127,7 +127,8 @@ static void check_need(struct raft *r, raft_index stored, raft_index markable)
         use->is_steady = true;
         use->round_size = markable - stored;
         use->round_index = markable;
-        use->round_since = use->progress_at = r->now;
+        use->round_since = r->now;
+        use->progress_at = r->now;
     } else if (is_late) {
         use->is_needed = true;
     }
@@ -137,7 +138,8 @@ static void check_need(struct raft *r, raft_index stored, raft_index markable)
 
 void witness_send_mark(struct raft *r, uint32_t slot)
 {
-    raft_message(r, RAFT_MARK, r->slot_id[slot])->mark.index = r->progress[slot].marked;
+    struct raft_msg *msg = raft_message(r, RAFT_MARK, r->slot_id[slot]);
+    msg->mark.index = r->progress[slot].marked;
 }
 
 /* Sends each witness a mark, which is the index up to which it should acknowledge the log.  The
@@ -153,13 +155,20 @@ void witness_advance(struct raft *r)
     struct witness_use *use = &r->witness;
     if (!members_have_witness(&r->members)) {
         *use = (struct witness_use){ 0 };
-        r->fewer_copies = r->bypassed = false;
+        r->fewer_copies = false;
+        r->bypassed = false;
         return;
     }
     raft_index markable = stored_with(r, r->log.last);
     check_need(r, stored_with(r, 0), markable);
-    raft_index mark = use->is_needed ? markable : r->last_noop <= r->commit ? r->last_noop : 0;
-    for (uint32_t i = 0; i < r->members.n && terms_at(&r->log, mark) == r->term; i++) {
+    raft_index mark = 0;
+    if (use->is_needed)
+        mark = markable;
+    else if (r->last_noop <= r->commit)
+        mark = r->last_noop;
+    /* The witness pairs the index with the message's term, so the entry must be from this term. */
+    bool is_own_term = terms_at(&r->log, mark) == r->term;
+    for (uint32_t i = 0; is_own_term && i < r->members.n; i++) {
         if (!slot_is_witness(r, i) || mark <= r->progress[i].marked)
             continue;
         r->progress[i].marked = mark;
