@@ -4,10 +4,15 @@
  * a server raises its term only after a majority has said that it would vote for the server (thesis
  * 9.6).  With leader stickiness, a server that has recently heard from a leader grants no votes
  * (thesis 4.2.3). */
+#include "election.h"
+
+#include "members.h"
 #include "raft_state.h"
 #include "raft_terms.h"
-
-#include <holdfast/raft.h>
+#include "raft_update.h"
+#include "role.h"
+#include "timers.h"
+#include "witness.h"
 
 /* Learners and non-members never campaign.  In a joint configuration, "any server from either
  * configuration may serve as leader" (paper §6).

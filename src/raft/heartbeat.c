@@ -3,11 +3,20 @@
  *
  * A heartbeat reply shows that a follower is reachable.  So the reply is also the moment at which
  * the leader repeats a message that the follower seems to have missed. */
+#include "heartbeat.h"
+
+#include "leader_lease.h"
+#include "leader_transfer.h"
+#include "members.h"
 #include "progress.h"
 #include "raft_state.h"
 #include "raft_terms.h"
-
-#include <holdfast/raft.h>
+#include "raft_update.h"
+#include "read_index.h"
+#include "replication.h"
+#include "role.h"
+#include "snapshot.h"
+#include "witness.h"
 
 void heartbeat_all(struct raft *r, bool to_witnesses)
 {

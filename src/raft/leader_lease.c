@@ -14,10 +14,12 @@
  * Both measurements count from when a message was sent, never from when its answer arrived.  An
  * answer may have waited in a socket while this process was paused.  docs/internals/RAFT.md,
  * "Leases", explains why leases stay safe during configuration changes. */
+#include "leader_lease.h"
+
+#include "members.h"
 #include "progress.h"
 #include "raft_state.h"
-
-#include <holdfast/raft.h>
+#include "read_index.h"
 
 /* ---- On the leader */
 

@@ -2,10 +2,13 @@
  *
  * The leader stops accepting proposals and brings the target's log up to date.  It then sends
  * TimeoutNow, which makes the target start an election without waiting for its timeout. */
+#include "leader_transfer.h"
+
+#include "election.h"
+#include "members.h"
 #include "progress.h"
 #include "raft_state.h"
-
-#include <holdfast/raft.h>
+#include "raft_update.h"
 
 /* Among voters with equally long logs, the one that answered most recently wins.  In a joint
  * configuration only the new voters qualify, because the others are about to leave or to become

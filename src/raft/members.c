@@ -5,12 +5,14 @@
  * committed" (paper §6).  If a conflict erases that entry, the server must return to the previous
  * configuration.  So `configs` keeps every configuration since the last committed one.
  * joint_consensus.c decides which configurations a leader appends. */
+#include "members.h"
+
 #include "progress.h"
 #include "quorum.h"
 #include "raft_state.h"
+#include "raft_update.h"
 
 #include <holdfast/panic.h>
-#include <holdfast/raft.h>
 
 #include <string.h>
 

@@ -17,11 +17,14 @@
  *     arrived.  That majority also shares a server with those that echoed the round.
  *   - C is further ahead of D.  Then D's successor was committed in this term or earlier, yet
  *     L lacks it.  That contradicts Leader Completeness. */
+#include "read_index.h"
+
+#include "heartbeat.h"
+#include "members.h"
 #include "raft_state.h"
 #include "raft_terms.h"
 
 #include <holdfast/panic.h>
-#include <holdfast/raft.h>
 
 static struct pending_read *read_at(struct raft *r, uint32_t i)
 {

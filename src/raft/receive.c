@@ -3,10 +3,21 @@
  *
  * Messages come from the network, so their content is never asserted.  A message that no correct
  * peer can have sent is refused before any state has changed. */
+#include "receive.h"
+
+#include "election.h"
+#include "follower.h"
+#include "heartbeat.h"
+#include "leader_transfer.h"
+#include "members.h"
 #include "raft_state.h"
+#include "raft_update.h"
+#include "replication.h"
+#include "role.h"
+#include "snapshot.h"
+#include "witness.h"
 
 #include <holdfast/panic.h>
-#include <holdfast/raft.h>
 
 /* Returns true if `index` and `term` can name a log entry of at most the term `highest`, or the
  * start of the log (both 0). */

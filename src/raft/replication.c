@@ -7,12 +7,19 @@
  *
  * The leader's own copy counts like a follower's.  The leader sends itself an append reply, which
  * arrives when its disk write is durable. */
+#include "replication.h"
+
+#include "joint_consensus.h"
+#include "leader_transfer.h"
+#include "members.h"
 #include "progress.h"
 #include "raft_state.h"
 #include "raft_terms.h"
+#include "raft_update.h"
+#include "read_index.h"
+#include "snapshot.h"
 
 #include <holdfast/panic.h>
-#include <holdfast/raft.h>
 
 /* ---- Sending appends */
 

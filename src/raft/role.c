@@ -2,10 +2,17 @@
  *
  * No other file changes the term or the role.  So this is the one place that resets the state which
  * belongs to a term or a role, such as the vote and the waiting reads. */
-#include "raft_state.h"
+#include "role.h"
+
+#include "joint_consensus.h"
+#include "leader_transfer.h"
+#include "members.h"
+#include "raft_update.h"
+#include "read_index.h"
+#include "replication.h"
+#include "timers.h"
 
 #include <holdfast/panic.h>
-#include <holdfast/raft.h>
 
 #include <string.h>
 

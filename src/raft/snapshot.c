@@ -5,12 +5,19 @@
  * caller of raft_step fetches the snapshot, and reports RAFT_INSTALLED when it is complete.  So
  * lost, repeated or late chunks do not matter here.  Appends, votes and elections continue during
  * the download (known bug B57 in docs/internals/TESTING.md). */
+#include "snapshot.h"
+
+#include "election.h"
+#include "follower.h"
+#include "members.h"
 #include "progress.h"
 #include "raft_state.h"
 #include "raft_terms.h"
+#include "raft_update.h"
+#include "replication.h"
+#include "role.h"
 
 #include <holdfast/panic.h>
-#include <holdfast/raft.h>
 
 /* ---- Compacting the log */
 

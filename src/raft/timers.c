@@ -4,9 +4,7 @@
  * disk.  So a timeout is a multiple of the time that the awaited message needs, or the configured
  * timeout if that is longer.  Wrong measurements can only delay an election, because leases use the
  * configured timeout alone (docs/internals/RAFT.md, "Timeouts"). */
-#include "raft_state.h"
-
-#include <holdfast/raft.h>
+#include "timers.h"
 
 /* On a slow network or disk, a timeout lasts between these multiples of the measured latency. */
 enum { LATENCIES_MIN = 2, LATENCIES_MAX = 4 };

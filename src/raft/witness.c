@@ -12,11 +12,16 @@
  * A mark ahead of B prevents a failover to B.  So the leader sends marks for uncommitted entries
  * only while it cannot commit without them.  docs/internals/WITNESS.md has the numbered rules.
  * Rule 1, on voting, is implemented in election.c. */
+#include "witness.h"
+
+#include "follower.h"
+#include "heartbeat.h"
+#include "members.h"
 #include "progress.h"
 #include "raft_state.h"
 #include "raft_terms.h"
-
-#include <holdfast/raft.h>
+#include "raft_update.h"
+#include "read_index.h"
 
 /* ---- On the witness */
 

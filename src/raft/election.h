@@ -1,0 +1,30 @@
+/* election.h - starting elections, answering vote requests and counting votes (paper §5.2). */
+#ifndef RAFT_ELECTION_H
+#define RAFT_ELECTION_H
+
+#include <holdfast/raft.h>
+
+/* Returns true if this server is allowed to become a candidate. */
+bool may_campaign(const struct raft *r);
+
+/* Returns true if the election timer has expired, or if this server is the only voter and need
+ * not wait for the timer. */
+bool election_due(const struct raft *r);
+
+/* Handles the event RAFT_TICK on a server that is not the leader.  Starts an election if one is
+ * due. */
+void election_tick(struct raft *r);
+
+/* Starts an election, with a pre-vote first where that applies.  `transfer` is true if the
+ * current leader has asked for the election. */
+void campaign(struct raft *r, bool transfer);
+
+/* Answers a request for a vote or a pre-vote.  Unlike the other message handlers, this one
+ * compares and adopts the message's term itself. */
+void on_vote(struct raft *r, const struct raft_msg *msg);
+
+/* Counts a vote or a pre-vote.  With a majority, a pre-candidate becomes a candidate, and a
+ * candidate becomes the leader. */
+void on_vote_reply(struct raft *r, const struct raft_msg *msg);
+
+#endif

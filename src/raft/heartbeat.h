@@ -1,0 +1,26 @@
+/* heartbeat.h - a leader's heartbeats, and its check that a majority still answers (thesis 6.2). */
+#ifndef RAFT_HEARTBEAT_H
+#define RAFT_HEARTBEAT_H
+
+#include <holdfast/raft.h>
+
+/* Sends a heartbeat to every other server.  Witnesses (voters without a log) are skipped unless
+ * `to_witnesses` is true. */
+void heartbeat_all(struct raft *r, bool to_witnesses);
+
+/* Returns the time at which a member counts as silent for too long.  `contact` is when the
+ * member last answered, or 0 if it has not. */
+raft_msec contact_deadline(const struct raft *r, raft_msec contact);
+
+/* Handles the event RAFT_TICK on a leader.  Steps down if no majority answers, aborts an overdue
+ * leadership transfer, and sends heartbeats if they are due. */
+void leader_tick(struct raft *r);
+
+/* Returns the next time at which leader_tick has something to do. */
+raft_msec leader_deadline(const struct raft *r);
+
+/* Extends the leader's lease, releases the reads that the reply confirms, and repeats messages
+ * that the follower seems to have missed. */
+void on_heartbeat_reply(struct raft *r, const struct raft_msg *msg);
+
+#endif

@@ -1,0 +1,26 @@
+/* leader_lease.h - the parts of heartbeats and their replies that maintain the leader's lease
+ * (thesis 6.4.1), and that let followers measure how stale their data is. */
+#ifndef RAFT_LEADER_LEASE_H
+#define RAFT_LEADER_LEASE_H
+
+#include <holdfast/raft.h>
+
+/* Returns the latest time at which a majority is known to have still followed this leader.  The
+ * commit index covers everything that was committed before that time.  Returns 0 if no such time
+ * is known, or this server is not the leader. */
+raft_msec lease_confirmed(const struct raft *r, raft_msec now);
+
+/* Call on the leader for each outgoing heartbeat.  Notes the send time, and fills in the
+ * heartbeat's `pong` and `behind_ms`.  `confirmed` is the result of lease_confirmed. */
+void lease_on_heartbeat_sent(struct raft *r, uint32_t slot, raft_msec confirmed,
+                             struct raft_msg *heartbeat);
+
+/* Call on the leader for each heartbeat reply.  Records until when the follower has promised not
+ * to vote for another server. */
+void lease_on_reply(struct raft *r, uint32_t slot, const struct raft_msg *reply);
+
+/* Call on a follower for each heartbeat.  Writes into `reply` for how long this server will not
+ * vote for another server, and the `ping` number that the leader is to echo. */
+void lease_promise(struct raft *r, const struct raft_msg *heartbeat, struct raft_msg *reply);
+
+#endif

@@ -1,0 +1,79 @@
+/* members.h - the cluster configuration in use, and majorities under it.  A server's slot is its
+ * position in the per-server arrays of struct raft. */
+#ifndef RAFT_MEMBERS_H
+#define RAFT_MEMBERS_H
+
+#include <holdfast/raft.h>
+
+/* Returns false if `m` has no voter, too many members or voters, an id that is 0 or occurs
+ * twice, or flags that contradict each other. */
+bool members_are_valid(const struct raft_members *m);
+
+/* Returns the position of the member `id` in `m->at`, or `m->n` if there is no such member. */
+uint32_t members_find(const struct raft_members *m, raft_id id);
+bool members_have_witness(const struct raft_members *m);
+
+/* Returns the position of the server `id` in the per-server arrays, or `r->n_slots` if it has
+ * none. */
+uint32_t raft_slot(const struct raft *r, raft_id id);
+
+/* Returns true if the server votes in the configuration in use.  In a joint configuration, both
+ * old and new voters count. */
+bool slot_is_voter(const struct raft *r, uint32_t slot);
+bool slot_is_witness(const struct raft *r, uint32_t slot);
+
+/* Returns true if this server is a voter and no other server is. */
+bool raft_is_only_voter(const struct raft *r);
+
+/* Returns true if this is a new cluster whose first leader, as far as this server knows, has not
+ * been elected yet. */
+bool members_bootstrapping(const struct raft *r);
+
+/* Returns true if `id` is a member, and the configuration records a different data directory for
+ * it than `incarnation`.  That means that the member has lost its disk. */
+bool members_have_other_incarnation(const struct raft *r, raft_id id, raft_incarnation incarnation);
+
+/* Returns true if the latest configuration takes away this server's vote, and is not yet known
+ * to be committed. */
+bool members_leaving(const struct raft *r);
+
+/* Returns the largest number that a majority of the voters has reached.  `values` has one
+ * element per member, such as its match index.  A joint configuration needs both majorities, and
+ * a new cluster's first election needs all voters. */
+uint64_t members_reached(const struct raft *r, const uint64_t *values);
+
+/* Returns the log index of the latest configuration entry. */
+raft_index members_latest_index(const struct raft *r);
+
+/* Returns the highest index known to be committed.  That is the commit index, or the index of a
+ * configuration entry that must be committed because later configurations follow it. */
+raft_index members_known_commit(const struct raft *r);
+
+/* Loads the configurations from `boot`.  Call after terms_init has loaded the log. */
+void members_init(struct raft *r, const struct raft_boot *boot);
+
+/* Records the configuration entry at `index`, and starts using it at once. */
+void members_append(struct raft *r, raft_index index, const struct raft_members *members);
+
+/* Call when the log is erased from index `first` on.  If that erases the configuration in use,
+ * the previous one is used again. */
+void members_truncate(struct raft *r, raft_index first);
+
+/* Call when the commit index has risen.  Forgets the configurations before the latest committed
+ * one. */
+void members_committed(struct raft *r);
+
+/* Call when a snapshot that ends at `last` is installed.  `members` is the snapshot's
+ * configuration.  If `keep` is true, the log after `last` stays, and so do the configurations in
+ * it. */
+void members_install(struct raft *r, raft_index last, const struct raft_members *members,
+                     bool keep);
+
+/* Resets the replication progress of all servers, for a newly elected leader. */
+void members_become_leader(struct raft *r);
+
+/* Stops replicating to removed servers that have had enough time to learn of their removal.  The
+ * leader calls this once per heartbeat interval. */
+void members_forget_departed(struct raft *r);
+
+#endif

@@ -1,0 +1,51 @@
+/* replication.h - how a leader sends its log to the followers, and commits entries (paper §5.3).
+ * A `slot` is a server's position in the per-server arrays of struct raft. */
+#ifndef RAFT_REPLICATION_H
+#define RAFT_REPLICATION_H
+
+#include <holdfast/raft.h>
+
+struct progress;
+
+/* Sends a follower as many entries as its state and the limit on unacknowledged appends allow,
+ * which is often none.  A follower that needs a snapshot gets an offer instead. */
+void replicate_to(struct raft *r, uint32_t slot);
+void replicate_to_all(struct raft *r);
+
+/* Repeats an unanswered append that was meant to find where the follower's log matches.  The
+ * repetition omits the entries, which may be large. */
+void replicate_probe_again(struct raft *r, uint32_t slot);
+
+/* Sends an append without entries that follows all entries sent so far.  The follower accepts it
+ * only if all of those have arrived. */
+void replicate_check_for_loss(struct raft *r, uint32_t slot);
+
+/* Sends the leader an acknowledgement of its own entries.  That message is delivered once the
+ * entries are on disk, so the leader counts towards a majority only from then on. */
+void replicate_to_self(struct raft *r);
+
+/* Records that the sender of the reply `msg` is alive, and returns the leader's record of that
+ * server. */
+struct progress *replicate_note_reply(struct raft *r, const struct raft_msg *msg);
+
+/* Returns false if the reply refers to entries that this leader cannot have sent. */
+bool append_reply_is_possible(const struct raft *r, const struct raft_msg *msg);
+
+/* Updates the follower's progress and the commit index, and sends the follower its next entries. */
+void on_append_reply(struct raft *r, const struct raft_msg *msg);
+
+/* Handles the event RAFT_PROPOSE: appends `n` entries to the leader's log, and starts
+ * replicating them. */
+enum raft_status on_propose(struct raft *r, const enum raft_kind *kinds, uint32_t n);
+
+/* Handles the event RAFT_UNREACHABLE, which says that messages to `peer` may have been lost. */
+enum raft_status on_unreachable(struct raft *r, raft_id peer);
+
+/* Handles the event RAFT_SENT, which says that the last append to `peer` was cut short after the
+ * entry `last`. */
+enum raft_status on_sent(struct raft *r, raft_id peer, raft_index last);
+
+/* Appends an empty entry of the current term, and starts replicating it. */
+void append_noop(struct raft *r);
+
+#endif
