@@ -248,7 +248,9 @@ struct raft_msg {
             /* `commit` covers every entry that was committed at least this long before the follower
              * sent the ping that `pong` echoes. */
             uint32_t behind_ms;
-            /* The follower reports these flags in struct raft_update, which explains them. */
+            /* `fewer_copies` is true while the leader commits entries with the help of a witness, a
+             * voter without a log.  `bypassed` is true if the witness stands in for the
+             * receiver. */
             bool fewer_copies, bypassed;
         } heartbeat;
         struct {

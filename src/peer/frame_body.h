@@ -118,7 +118,7 @@ struct sender {
     raft_id expected;
     /* The address that the sender advertises, or "" if it is unknown. */
     char raft_addr[ADDRESS_MAX + 1];
-    uint64_t process; /* The random number of the sender's process, or 0 if it is unknown. */
+    uint64_t process; /* The random id of the sender's process, or 0 if it is unknown. */
 };
 
 /* Plans the next batch (body) to send from `queue`, which must not be empty.  Sets `*n_frames` to

@@ -22,7 +22,8 @@
 #include <holdfast/raft.h>
 
 struct incumbent {
-    /* The random number of the accepted process, or 0 if none has been accepted yet. */
+    /* The random id of the peer's process that this node talks to, or 0 if none has been accepted
+     * yet. */
     uint64_t process;
     raft_incarnation incarnation; /* The id of the accepted process's data directory. */
     /* When data from the accepted process last arrived, or 0 if it has no connection to this

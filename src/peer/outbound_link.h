@@ -48,7 +48,7 @@ struct link {
     struct bufferevent *bev;
     /* Owns `bev` if the peer opened the connection.  It is NULL if this node opened it. */
     struct http_tunnel *tunnel;
-    uint64_t process; /* The random number of the peer's process at the other end of `bev`. */
+    uint64_t process; /* The random id of the peer's process at the other end of `bev`. */
     /* While the link uses a connection that the peer opened, this request tests whether this node
      * can connect to the peer again. */
     struct http_client *probe;
@@ -152,7 +152,7 @@ bool link_next_key(const struct link *link, const struct http_client_response *r
  * Draws the number if necessary.  Returns 0 while the link has a connection. */
 uint64_t link_ticket(struct link *link);
 /* Accepts a connection that the peer has opened for this link, and sends on it from now on.  The
- * caller must have checked the ticket in `request`.  `process` is the random number of the peer's
+ * caller must have checked the ticket in `request`.  `process` is the random id of the peer's
  * process. */
 void link_adopt(struct link *link, struct http_request *request, uint64_t process);
 

@@ -14,8 +14,8 @@
 #include "timers.h"
 #include "witness.h"
 
-/* Learners and non-members never campaign.  In a joint configuration, "any server from either
- * configuration may serve as leader" (paper §6).
+/* Returns true if this server may become a candidate.  Learners and non-members never campaign.  In
+ * a joint configuration, "any server from either configuration may serve as leader" (paper §6).
  *
  * A server that is being removed is an exception.  It may be the only one that holds the entry
  * which removes it, and then no other server can be elected.  So it campaigns until that entry is
@@ -32,9 +32,9 @@ bool may_campaign(const struct raft *r)
     return is_eligible && !has_lost_disk && !r->stalled && has_numbers_left;
 }
 
-/* The only voter of a cluster need not wait for its election timeout, provided that its
- * configuration is committed.  Before that, the leader that removed the other voters may still be
- * serving reads under its lease. */
+/* Returns true if it is time to start an election.  The only voter of a cluster need not wait for
+ * its election timeout, provided that its configuration is committed.  Before that, the leader that
+ * removed the other voters may still be serving reads under its lease. */
 bool election_due(const struct raft *r)
 {
     if (r->now >= election_deadline(r))
@@ -209,8 +209,8 @@ static bool awaits_votes(const struct raft *r)
 }
 
 /* Counts a vote or pre-vote only for the election that requested it.  A delayed pre-vote must not
- * count as a vote, and neither must a vote from an earlier term.  If the reply had a higher term,
- * on_message has already adopted that term. */
+ * count as a vote, and neither must a vote from an earlier term.  If a vote or a refusal had a
+ * higher term, on_message has already adopted that term. */
 void on_vote_reply(struct raft *r, const struct raft_msg *msg)
 {
     bool pre = msg->vote_reply.pre;

@@ -45,9 +45,10 @@ raft_msec raft_quorum_contact(const struct raft *r, raft_msec now)
     return members_reached(r, contact);
 }
 
-/* A member that has not answered since this server became leader, or last changed the
- * configuration, is timed from that moment (`quorum_since`).  Such a member gets the longer
- * timeout, because it must write the new term to disk before it answers. */
+/* Returns when a member that last answered at `contact` counts as silent for too long.  A member
+ * that has not answered since this server became leader, or last changed the configuration, is
+ * timed from that moment (`quorum_since`).  Such a member gets the longer timeout, because it must
+ * write the new term to disk before it answers. */
 raft_msec contact_deadline(const struct raft *r, raft_msec contact)
 {
     raft_msec deadline = contact > r->quorum_since ? contact + raft_network_timeout(r)

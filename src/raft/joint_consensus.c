@@ -148,9 +148,10 @@ static void append_members(struct raft *r, const struct raft_members *members)
     replicate_to_all(r);
 }
 
-/* In a new cluster, all initial members have voted for this server, and each vote named the voter's
- * data directory.  The first log entry records those directories.  From then on, a member that
- * comes back with another directory does not count. */
+/* Appends the first log entry of a new cluster, which is its configuration.  All initial members
+ * have voted for this server, and each vote named the voter's data directory.  The first log entry
+ * records those directories.  From then on, a member that comes back with another directory does
+ * not count. */
 void change_bootstrap(struct raft *r)
 {
     struct raft_members first = r->members;

@@ -75,8 +75,9 @@ void lease_on_reply(struct raft *r, uint32_t slot, const struct raft_msg *reply)
         p->promised_until = p->timed_sent_at + without_margin(promised);
 }
 
-/* A leader has no lease before it has committed an entry of its own term.  Until then, its commit
- * index may lack writes that an earlier leader has acknowledged (thesis 6.4).
+/* Returns until when a majority has promised not to elect another leader.  A leader has no lease
+ * before it has committed an entry of its own term.  Until then, its commit index may lack writes
+ * that an earlier leader has acknowledged (thesis 6.4).
  *
  * It also has no lease after it has sent TimeoutNow, because voters may elect the receiver in spite
  * of their promises: "a leader should expire its lease before transferring leadership". */
@@ -103,8 +104,9 @@ static void on_pong(struct raft *r, const struct raft_msg *heartbeat)
     r->fresh_commit = heartbeat->heartbeat.commit;
 }
 
-/* A follower withholds its vote for a leader's sake only if `check_quorum` is on (on_vote in
- * election.c).  Without that option it promises 0 ms. */
+/* Fills in the follower's promise not to vote for another server, on which the leader's lease
+ * rests.  A follower withholds its vote for a leader's sake only if `check_quorum` is on (on_vote
+ * in election.c).  Without that option it promises 0 ms. */
 void lease_promise(struct raft *r, const struct raft_msg *heartbeat, struct raft_msg *reply)
 {
     uint64_t pong = heartbeat->heartbeat.pong;

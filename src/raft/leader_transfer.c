@@ -10,9 +10,9 @@
 #include "raft_state.h"
 #include "raft_update.h"
 
-/* Among voters with equally long logs, the one that answered most recently wins.  In a joint
- * configuration only the new voters qualify, because the others are about to leave or to become
- * learners. */
+/* Picks the voter with the longest matching log as the next leader.  Among voters with equally long
+ * logs, the one that answered most recently wins.  In a joint configuration only the new voters
+ * qualify, because the others are about to leave or to become learners. */
 uint32_t transfer_most_advanced(const struct raft *r)
 {
     uint32_t best = r->members.n;
@@ -78,9 +78,9 @@ void transfer_end(struct raft *r)
     r->transfer_sent = false;
 }
 
-/* A server that is a candidate in the message's term ignores the request.  A real transfer begins
- * with appends or heartbeats from this term's leader, which would have made the server a
- * follower. */
+/* Starts an election at once, because the leader wants to hand over to this server.  A server that
+ * is a candidate in the message's term ignores the request.  A real transfer begins with appends or
+ * heartbeats from this term's leader, which would have made the server a follower. */
 void on_timeout_now(struct raft *r, const struct raft_msg *msg)
 {
     if (!may_campaign(r) || r->role == RAFT_CANDIDATE || r->role == RAFT_LEADER) {

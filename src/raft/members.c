@@ -84,8 +84,9 @@ bool raft_is_only_voter(const struct raft *r)
     return slot_is_voter(r, r->self);
 }
 
-/* A log entry proves that the cluster has had its first leader.  On a witness, which has no log, a
- * position reported by a leader (`mark`) proves the same. */
+/* Returns true while a new cluster waits for its first leader.  A log entry proves that the cluster
+ * has had its first leader.  On a witness, which has no log, a position reported by a leader
+ * (`mark`) proves the same. */
 bool members_bootstrapping(const struct raft *r)
 {
     return r->members.bootstrapping && r->log.last == r->log.base && r->mark.index == 0;
@@ -283,8 +284,9 @@ raft_index members_latest_index(const struct raft *r)
     return r->configs[r->n_configs - 1].index;
 }
 
-/* A leader appends a configuration only after the previous one is committed.  So the oldest
- * configuration in `configs` is committed, even if `commit` has not reached it yet. */
+/* Returns the highest index that is known to be committed.  A leader appends a configuration only
+ * after the previous one is committed.  So the oldest configuration in `configs` is committed, even
+ * if `commit` has not reached it yet. */
 raft_index members_known_commit(const struct raft *r)
 {
     return r->configs[0].index > r->commit ? r->configs[0].index : r->commit;

@@ -42,7 +42,8 @@ bool members_leaving(const struct raft *r);
  * a new cluster's first election needs all voters. */
 uint64_t members_reached(const struct raft *r, const uint64_t *values);
 
-/* Returns the log index of the latest configuration entry. */
+/* Returns the log index of the latest configuration, committed or not, or 0 if that is the one that
+ * raft_init was given. */
 raft_index members_latest_index(const struct raft *r);
 
 /* Returns the highest index known to be committed.  That is the commit index, or the index of a

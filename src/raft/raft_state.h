@@ -131,7 +131,9 @@ struct raft {
     raft_msec fresh_as_of;
     raft_index fresh_commit;
 
-    /* These flags are copied to struct raft_update, which explains them. */
+    /* `fewer_copies` is true while the leader commits entries with the help of a witness, a voter
+     * without a log.  `bypassed` is true if the witness stands in for this server, which may then
+     * lack committed entries. */
     bool fewer_copies, bypassed;
 
     /* A witness stores no log.  In its place it keeps a mark: the highest index and term that a
@@ -147,7 +149,9 @@ struct raft {
     raft_incarnation granted_incarnation[SLOTS_MAX];
     /* In a new cluster's first election, the voter that said it is a witness, or 0. */
     raft_id granted_witness;
-    uint16_t first_version; /* A copy of raft_event.first_version for the current event. */
+    /* The cluster version for the first configuration, if the current event makes this server the
+     * first leader of a new cluster. */
+    uint16_t first_version;
 
     /* The leader's view of each server's log.  In the leader's own slot, `match` is the last entry
      * that is durable on its own disk. */

@@ -87,8 +87,9 @@ enum raft_status on_read(struct raft *r, uint64_t tag)
     return RAFT_OK;
 }
 
-/* Reads that arrived before the first commit of this term have no index and no round number yet.
- * They all share one new round of heartbeats. */
+/* Starts the reads that have waited for the leader's first commit.  Reads that arrived before the
+ * first commit of this term have no index and no round number yet.  They all share one new round of
+ * heartbeats. */
 void read_on_commit(struct raft *r)
 {
     if (r->n_reads == 0 || read_at(r, r->n_reads - 1)->round != 0)

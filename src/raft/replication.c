@@ -131,9 +131,9 @@ enum raft_status on_propose(struct raft *r, const enum raft_kind *kinds, uint32_
 
 /* ---- Handling replies */
 
-/* A learner whose data directory is not recorded in the configuration can come back with an empty
- * disk, and so with a new incarnation.  The entries that it had acknowledged are then gone, so its
- * progress starts over. */
+/* Records that the sender of a reply is alive.  A learner whose data directory is not recorded in
+ * the configuration can come back with an empty disk, and so with a new incarnation.  The entries
+ * that it had acknowledged are then gone, so its progress starts over. */
 struct progress *replicate_note_reply(struct raft *r, const struct raft_msg *msg)
 {
     uint32_t slot = raft_slot(r, msg->from);
@@ -276,9 +276,9 @@ void on_append_reply(struct raft *r, const struct raft_msg *msg)
     transfer_advance(r);
 }
 
-/* The appends in flight to `peer` are probably lost, and new ones would be lost too.  Setting
- * `probe_sent` stops all appends until the peer answers a heartbeat.  retry_replication then sends
- * a probe. */
+/* Handles RAFT_UNREACHABLE: the connection to `peer` has failed.  The appends in flight to `peer`
+ * are probably lost, and new ones would be lost too.  Setting `probe_sent` stops all appends until
+ * the peer answers a heartbeat.  retry_replication then sends a probe. */
 enum raft_status on_unreachable(struct raft *r, raft_id peer)
 {
     uint32_t slot = raft_slot(r, peer);
@@ -295,8 +295,9 @@ enum raft_status on_unreachable(struct raft *r, raft_id peer)
     return RAFT_OK;
 }
 
-/* The leader continues as if the last append had ended at `last`.  The peer's next reply triggers
- * an append with the remaining entries. */
+/* Handles RAFT_SENT: the last append to `peer` was too large, and only its entries up to `last`
+ * were sent.  The leader continues as if the last append had ended at `last`.  The peer's next
+ * reply triggers an append with the remaining entries. */
 enum raft_status on_sent(struct raft *r, raft_id peer, raft_index last)
 {
     uint32_t slot = raft_slot(r, peer);

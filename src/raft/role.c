@@ -53,9 +53,10 @@ static void set_term(struct raft *r, raft_term term)
     r->vote = 0;
 }
 
-/* The election timer keeps running, because only a message from a leader or a granted vote may
- * reset it (paper, Figure 2, Rules for Servers, Followers).  If every higher term reset the timer,
- * a candidate with a short log could keep all other servers from campaigning. */
+/* Steps down to follower, in the current term or a higher one.  The election timer keeps running,
+ * because only a message from a leader or a granted vote may reset it (paper, Figure 2, Rules for
+ * Servers, Followers).  If every higher term reset the timer, a candidate with a short log could
+ * keep all other servers from campaigning. */
 void become_follower(struct raft *r, raft_term term, raft_id leader)
 {
     bool led = r->role == RAFT_LEADER;

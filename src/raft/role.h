@@ -17,7 +17,8 @@ void become_precandidate(struct raft *r);
 /* Makes this server a candidate in the next term.  The caller then requests the votes. */
 void become_candidate(struct raft *r);
 
-/* Call when a majority has voted for this server. */
+/* Makes this server the leader, and appends the first entry of its term.  Call when a majority has
+ * voted for this server. */
 void become_leader(struct raft *r);
 
 /* Adopts the higher term of `msg`, and makes this server a follower of `leader` (0 if unknown).

@@ -85,8 +85,9 @@ void snapshot_offer(struct raft *r, uint32_t slot)
 
 /* ---- Receiving an offer, on a follower */
 
-/* The offer may be outdated, because the missing entries may have arrived since.  The follower then
- * acknowledges what it has instead of fetching a snapshot.
+/* Handles the leader's offer of a snapshot, which replaces the log up to `base`.  The offer may be
+ * outdated, because the missing entries may have arrived since.  The follower then acknowledges
+ * what it has instead of fetching a snapshot.
  *
  * Its committed entries are in every leader's log (paper §5.4.3).  And if its entry at `base` has
  * the leader's term, the logs match up to there (Log Matching, §5.3).  Later entries may differ, so

@@ -49,9 +49,10 @@ void election_timer_reset(struct raft *r, enum election_wait wait)
     r->timer.random = random_next(r);
 }
 
-/* The deadline is computed from the latest latencies on each call, so it moves back while a slow
- * disk is still writing a vote.  The random part grows with the latency too.  Otherwise distant
- * candidates would time out almost together, and keep splitting the votes. */
+/* Returns when the election timer expires.  The deadline is computed from the latest latencies on
+ * each call, so it moves back while a slow disk is still writing a vote.  The random part grows
+ * with the latency too.  Otherwise distant candidates would time out almost together, and keep
+ * splitting the votes. */
 raft_msec election_deadline(const struct raft *r)
 {
     enum { FRACTION_BITS = 16 };

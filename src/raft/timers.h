@@ -10,7 +10,8 @@
  * messages need a disk write, which can lengthen the timeout. */
 void election_timer_reset(struct raft *r, enum election_wait wait);
 
-/* Returns the time at which the election timer expires. */
+/* Returns when the election timer expires.  The result can change with each RAFT_LATENCY event, so
+ * do not store it. */
 raft_msec election_deadline(const struct raft *r);
 
 #endif

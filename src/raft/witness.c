@@ -38,8 +38,9 @@ static void save_mark(struct raft *r)
     r->mark_due = r->now + RAFT_MARK_SAVE_MS;
 }
 
-/* The witness stores the position (its mark) before it acknowledges it, as a follower would store
- * entries.  raft_step holds the reply back until that write is durable (rule 2 in
+/* Handles the leader's request that this witness, a voter without a log, acknowledge the log up to
+ * an index.  The witness stores the position (its mark) before it acknowledges it, as a follower
+ * would store entries.  raft_step holds the reply back until that write is durable (rule 2 in
  * docs/internals/WITNESS.md). */
 void on_mark(struct raft *r, const struct raft_msg *msg)
 {
@@ -69,9 +70,10 @@ void witness_save_if_due(struct raft *r)
         save_mark(r);
 }
 
-/* The witness is about to refuse a candidate whose log ends before `mark`.  If the mark on disk is
- * too old to justify that refusal, save the current one.  Otherwise the witness could grant the
- * same vote after a restart (rule 5 in docs/internals/WITNESS.md). */
+/* Runs before a witness answers a vote request.  The witness refuses a candidate whose log ends
+ * before `mark`, the highest position that a leader has reported.  If the mark on disk is too old
+ * to justify that refusal, save the current one.  Otherwise the witness could grant the same vote
+ * after a restart (rule 5 in docs/internals/WITNESS.md). */
 void witness_on_vote(struct raft *r, const struct raft_msg *msg)
 {
     struct raft_position candidate = { msg->vote.last, msg->vote.last_term };
