@@ -535,9 +535,10 @@ static bool check_sender(struct endpoint *endpoint, const struct peer_table *pee
 {
     struct envelope envelope;
     const char *error;
-    if (envelope_decode(http_request_body(request), &envelope, &error) != OK)
+    if (envelope_decode(http_request_body(request), &envelope, &error) != OK) {
         /* Let a malformed envelope pass.  body_deliver refuses it later, and gives the reason. */
         return true;
+    }
     struct peer_links *peer = peer_table_find(peers, envelope.from);
     if (!check_certificate(endpoint, peer, request, sender))
         return false;

@@ -535,10 +535,11 @@ static void on_no_response(struct link *link, const struct http_client_response 
             link->to->id, link->to->text, response->why);
     link->key = 0;
     update_hint(link, response, false);
-    if (response->failure == HTTP_CLIENT_HANDSHAKE || response->failure == HTTP_CLIENT_RESPONSE)
+    if (response->failure == HTTP_CLIENT_HANDSHAKE || response->failure == HTTP_CLIENT_RESPONSE) {
         /* A TLS handshake with certificates needs large packets, so this failure may also mean that
          * the network drops them. */
         note_stall(link);
+    }
     ask_for_call(link);
     fail_unreachable(link, steps[response->failure], response->why);
 }
@@ -610,9 +611,10 @@ static void on_response(void *arg, const struct http_client_response *response)
     if (response->status != 101)
         on_rejected(link, response);
     bool accepted = response->status == 101 && upgrade(link, response);
-    if (link->state != LINK_CONNECTING || link->greeting != NULL)
+    if (link->state != LINK_CONNECTING || link->greeting != NULL) {
         /* A callback into the node has changed the peer's address, which has reset this link. */
         return;
+    }
     update_hint(link, response, accepted);
     if (accepted) {
         link->to->failure.step = NULL;

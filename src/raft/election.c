@@ -221,19 +221,21 @@ void on_vote_reply(struct raft *r, const struct raft_msg *msg)
         return;
     }
     if (!pre && msg->vote_reply.witness && members_bootstrapping(r)) {
-        if (r->granted_witness != 0 && r->granted_witness != msg->from)
+        if (r->granted_witness != 0 && r->granted_witness != msg->from) {
             /* Ignore the vote of a second witness, because a configuration may have only one. */
             return;
+        }
         r->granted_witness = msg->from;
     }
     enum grant grant = pre ? GRANT_PRE_VOTE : GRANT_VOTE;
     r->granted[raft_slot(r, msg->from)] |= (uint8_t)grant;
     if (!pre)
         r->granted_incarnation[raft_slot(r, msg->from)] = msg->incarnation;
-    if (msg->from == r->config.self)
+    if (msg->from == r->config.self) {
         /* The candidate's own vote has just become durable, and its vote requests are sent only
          * now.  So the wait for the replies starts now. */
         r->timer.since = r->now;
+    }
     if (!granted_by_majority(r, grant))
         return;
     if (pre) {

@@ -87,10 +87,11 @@ raft_index find_contradiction(const struct raft *r, const struct raft_msg *msg,
 void append_refuse(struct raft *r, const struct raft_msg *msg)
 {
     raft_index conflict = terms_find(&r->log, msg->append.prev, msg->append.prev_term);
-    if (conflict > msg->append.prev)
+    if (conflict > msg->append.prev) {
         /* If `prev` is compacted here, terms_find returns a later index, which is useless as a
          * hint. */
         conflict = msg->append.prev;
+    }
     raft_emit(r, RAFT_TRACE_APPEND_REFUSED, msg->from, msg->append.prev, msg->append.prev_term,
               conflict);
     struct raft_msg *reply = raft_message(r, RAFT_APPEND_REPLY, msg->from);

@@ -71,10 +71,11 @@ void progress_sent_partly(struct progress *p, raft_index last)
 {
     if (last < p->match)
         last = p->match;
-    if (p->state != PROGRESS_REPLICATE || last >= p->next - 1)
+    if (p->state != PROGRESS_REPLICATE || last >= p->next - 1) {
         /* There is nothing to take back if `next` was not advanced past `last`.  Only the state
          * PROGRESS_REPLICATE advances `next` when it sends. */
         return;
+    }
     bool shortened = false;
     while (p->inflight_n > 0 && inflight_newest(p) > last) {
         p->inflight_n--;

@@ -267,9 +267,10 @@ void on_append_reply(struct raft *r, const struct raft_msg *msg)
         on_accepted(r, slot, msg->append_reply.match);
     else
         on_refused(r, slot, msg);
-    if (r->role != RAFT_LEADER)
+    if (r->role != RAFT_LEADER) {
         /* This reply committed the leader's own removal, and the leader has stepped down. */
         return;
+    }
     /* The sender's slot may be gone: it was a witness, and this reply led to its removal. */
     if (slot < r->n_slots)
         replicate_to(r, slot);
