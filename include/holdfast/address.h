@@ -1,4 +1,5 @@
-/* address.h - parses host:port addresses. */
+/* address.h - parses network addresses of the form host:port, and connects to them.  It also
+ * recognises the wildcard address and loopback addresses. */
 #ifndef HOLDFAST_ADDRESS_H
 #define HOLDFAST_ADDRESS_H
 
@@ -7,19 +8,26 @@
 
 enum { ADDRESS_WHY_MAX = 512, ADDRESS_ENTRY_MAX = 300 };
 
-/* Splits host:port ("localhost:8001", "127.0.0.1:8001", "[::1]:8001").  False with a message
- * in `why` (ADDRESS_WHY_MAX bytes) if it is not an address; port 0 only if allowed. */
+/* Splits an address such as "localhost:8001", "127.0.0.1:8001" or "[::1]:8001" into `host` and
+ * *port.  Port 0 is accepted only if `port_zero` is true.  If the address is invalid, returns false
+ * and writes a message to `why`, a buffer of ADDRESS_WHY_MAX bytes. */
 bool address_parse(const char *address, bool port_zero, char host[256], uint16_t *port, char *why);
-/* A blocking socket, connected to the first address of the host that accepts, on which each call
- * waits at most `timeout_s`.  -1: *lookup is getaddrinfo's error, or 0 and errno has the reason. */
+/* Tries each IP address of `host` in turn, and returns a blocking socket for the first one that
+ * accepts the connection.  Each system call on the socket waits at most `timeout_s` seconds.
+ *
+ * Returns -1 on failure.  If the name lookup failed, *lookup holds the error code of getaddrinfo.
+ * Otherwise *lookup is 0, and errno has the reason. */
 int address_connect(const char *host, const char *port, int timeout_s, int *lookup);
-/* Takes the next address from a list with commas; false at its end.  An entry that does not fit
- * is cut off, and is then still too long to be valid. */
+/* Copies the next address of the comma-separated *list to `out`, and advances *list.  Returns false
+ * at the end of the list.  An entry that does not fit into `out` is truncated.  Even truncated, it
+ * is too long to be mistaken for a valid address. */
 bool address_next(const char **list, char out[ADDRESS_ENTRY_MAX]);
-/* 0.0.0.0 or [::], however it is written: good to listen on, but no address to connect to. */
+/* Returns true if the host is the wildcard 0.0.0.0 or [::], in any spelling.  A server can listen
+ * on the wildcard, but other machines cannot connect to it. */
 bool address_is_any(const char *address);
-/* Whether all addresses of a list are reachable only from this machine.  May block while names are
- * looked up; without `look_up` only numbers and "localhost" are recognised. */
+/* Returns true if all addresses in the comma-separated `list` are reachable only from this machine.
+ * With `look_up`, host names are resolved, which may block.  Without `look_up`, only numeric
+ * addresses and "localhost" can count as loopback. */
 bool address_is_loopback(const char *list, bool look_up);
 
 #endif

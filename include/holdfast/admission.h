@@ -1,10 +1,11 @@
-/* admission.h - admission control for client requests: credentials, rate limits and the
- * audit log.
+/* admission.h - what happens to a client's request before the node sees it: its credential is
+ * extracted, and the rate limits are applied.  This module also writes the audit log.
  *
- * Independent of HTTP and of the node: src/api calls it, and the node verifies the credentials
- * against the replicated roles and tokens (auth.h).  Thread-safe, except admission_open and
- * admission_close. The caller supplies the time, in milliseconds of a monotonic clock unless it is
- * named `wall_ms`. */
+ * The module knows neither HTTP nor the node.  src/api calls it, and the node later verifies the
+ * credential against the replicated roles and tokens (auth.h).
+ *
+ * All functions are thread-safe, except admission_open and admission_close.  The caller supplies
+ * the time: `now_ms` is from a monotonic clock, and `wall_ms` is milliseconds since 1970. */
 #ifndef HOLDFAST_ADMISSION_H
 #define HOLDFAST_ADMISSION_H
 
@@ -13,119 +14,166 @@
 #include <holdfast/err.h>
 
 struct admission_config {
-    bool auth;                              /* requests need an identity */
-    const char *root_token_file;            /* NULL or "": there is no root token */
-    uint64_t login_ttl_ms;                  /* see admission_login_expired */
-    const char *audit_log;                  /* NULL or "": none is written */
-    uint64_t request_rate, request_bytes;   /* per second, for all clients; 0: unlimited */
-    uint64_t identity_rate, identity_bytes; /* per identity, or per anonymous address */
+    bool auth; /* True if clients must authenticate (--auth). */
+    /* The file with the tokens that may do everything.  With NULL or "", there are no such
+     * tokens. */
+    const char *root_token_file;
+    /* A login token, which a user gets for a password, expires when it is unused for this long. */
+    uint64_t login_ttl_ms;
+    /* The path of the audit log.  With NULL or "", no audit log is written. */
+    const char *audit_log;
+    /* The requests and the bytes per second that all clients together may use.  0 means
+     * unlimited. */
+    uint64_t request_rate, request_bytes;
+    /* The requests and the bytes per second that each identity may use.  For anonymous clients,
+     * these limits apply to each address.  0 means unlimited. */
+    uint64_t identity_rate, identity_bytes;
 };
 
 struct admission;
 
-/* False with a message in `why` (WHY_MAX of values.h): a file cannot be used. */
+/* Creates the module's state in *out.  If the root token file or the audit log cannot be used,
+ * returns false and writes a message to `why`, a buffer of WHY_MAX bytes. */
 bool admission_open(const struct admission_config *config, struct admission **out, char *why);
-/* Flushes the audit log.  It must no longer be in use.  NULL is fine. */
+/* Flushes the audit log, and frees `admission`, which no thread may still be using.  Does nothing
+ * if `admission` is NULL. */
 void admission_close(struct admission *admission);
-/* Reads the root tokens again, and reopens the audit log, which may have been rotated.  False with
- * a message in `why`: the old root tokens stay valid. */
+/* Reads the root token file again, and reopens the audit log, which may have been rotated.  If the
+ * root token file cannot be used, the old root tokens stay valid, and the function returns false
+ * with a message in `why`. */
 bool admission_reload(struct admission *admission, char *why);
-/* Updates only the four rate limits. */
+/* Applies the four rate limits in `config`, and ignores its other fields. */
 void admission_set_limits(struct admission *admission, const struct admission_config *config);
 
 /* ---- credentials */
 
-bool admission_requires_auth(const struct admission *admission); /* `auth` was set */
+bool admission_requires_auth(const struct admission *admission);
 
-/* Extracts a request's credential. `authorization` is that header or NULL, `certificate` the common
- * name in a verified client certificate or NULL.  False with a message in `why`: the header is
- * malformed, or no such token can exist. */
+/* Extracts a request's credential into *out.  `authorization` is the value of the Authorization
+ * header, or NULL.  `certificate` is the common name of a verified client certificate, or NULL, and
+ * is used only if there is no header.
+ *
+ * Returns false with a message in `why` if the header is malformed, or holds neither a root token
+ * nor anything with the form of a cluster token.  The node checks later whether a cluster token
+ * exists. */
 bool admission_identify(struct admission *admission, const char *authorization,
                         const char *certificate, uint64_t now_ms, struct credential *out,
                         char *why);
 
-/* Whether this root token is still in the file.  Used to recheck long-running requests. */
+/* Returns true if the root token in `credential` is still in the root token file.  Long requests,
+ * such as watches, call this again, so that they end when their token is removed. */
 bool admission_is_root(struct admission *admission, const struct credential *credential,
                        uint64_t now_ms);
 
-/* A login token expires on this node `login_ttl_ms` after it was issued or last used here.  Other
- * credentials are not affected by these two.  Only renew a token that the cluster knows. */
+/* A login token is the token that a user gets for a password.  It expires on this node
+ * `login_ttl_ms` after it was issued or last renewed here.  Call admission_renew_login on each use,
+ * but only after the node has verified the token.  Other kinds of credential never expire here, and
+ * renewing them does nothing. */
 bool admission_login_expired(const struct admission *admission, const struct credential *credential,
                              uint64_t wall_ms);
 void admission_renew_login(struct admission *admission, const struct credential *credential,
                            uint64_t wall_ms);
 
-/* ---- sealed tokens.  The watch cookie holds its token encrypted, so that a thief of the cookie
- * cannot put the token into an Authorization header.  The key is derived from the token's stored
- * digest and salt. */
+/* ---- sealed (encrypted) tokens
+ *
+ * A browser authenticates its watches with a cookie.  The cookie holds the token in encrypted form,
+ * so that a thief of the cookie cannot put the token into an Authorization header.  The encryption
+ * key is derived from the digest and the salt that the nodes store for the token. */
 
-enum { SEALED_TOKEN_MAX = 292 }; /* bytes */
+enum { SEALED_TOKEN_MAX = 292 }; /* The maximum size of an encrypted token, in bytes. */
 
-/* Seals the token in an Authorization header, which admission_identify has turned into
- * `credential`.  Unless it is a root token, the node must have checked `credential`.  NULL: there
- * is no memory for that. */
+/* Encrypts the token in the header `authorization`, for use in a cookie.  `credential` must come
+ * from admission_identify for the same header.  Unless it is a root token, the node must also have
+ * checked `credential`, because that check fills in the salt.  The caller owns the returned blob.
+ * Returns NULL if memory is exhausted. */
 struct blob *admission_seal(const char *authorization, const struct credential *credential);
-/* As admission_identify.  A root token is decrypted at once.  For a token of the cluster, `out`
- * borrows `sealed`, and matches no identity until admission_unseal has succeeded. */
+/* Like admission_identify, but takes the encrypted token from a cookie.  Returns false if `sealed`
+ * is invalid.  A root token is decrypted at once.  A token of the cluster can be decrypted only
+ * with data that the node stores.  So *out keeps a pointer to `sealed`, and matches no identity
+ * until admission_unseal has succeeded. */
 bool admission_identify_sealed(struct admission *admission, const struct blob *sealed,
                                uint64_t now_ms, struct credential *out);
-/* Decrypts credential->sealed with the token that the cluster stores for credential->id.  If that
- * fails, or yields a login token that has expired, `credential` stays as it is. */
+/* Decrypts the token in credential->sealed, and fills in `credential` from it.  `stored` is the
+ * token that the cluster stores under credential->id, from which the decryption key is derived.  If
+ * decrypting fails, or yields a login token that has expired, `credential` is left unchanged. */
 void admission_unseal(struct admission *admission, struct credential *credential,
                       const struct auth_token *stored, uint64_t wall_ms);
 
-/* A random, nonzero id for a token or a lease. */
+/* Returns a random id for a token or a lease.  The id is positive even as a signed number. */
 uint64_t random_id(void);
-/* A new secret: fills in `id` and `digest`; the text is shown once and stored nowhere. */
-enum { TOKEN_TEXT_SIZE = 63 }; /* hf_ID_SECRET */
+/* token_make creates a token with a random id and secret, and fills in token->id and token->digest.
+ * `text` receives the token as clients present it.  That text is shown to the user once, and is
+ * stored nowhere. */
+enum { TOKEN_TEXT_SIZE = 63 }; /* A token has the form hf_ID_SECRET. */
 void token_make(struct auth_token *token, char text[TOKEN_TEXT_SIZE + 1]);
 
-/* ---- passwords.  Both hash for tens of milliseconds: not for an event loop.
- * ERR_OVERLOADED: there is no memory for that. */
+/* ---- passwords
+ *
+ * Both functions hash the password for tens of milliseconds, so do not call them on an event loop.
+ * They return ERR_OVERLOADED if there is not enough memory for hashing. */
 
-/* Fills in a new `salt`, and `digest`.  An empty password allows no login. */
+/* Sets user->salt to a new random value, and user->digest to the digest for `password`.  An empty
+ * password gives a digest that no login can match. */
 enum err password_set(struct auth_token *user, struct slice password);
-/* A new login token.  ERR_UNAUTHENTICATED: the password is wrong, or the user has none. */
+/* password_check verifies a user's password, and writes a new login token to `text`, which the
+ * client then sends instead of the password.  It returns ERR_UNAUTHENTICATED if the password is
+ * wrong, or the user has none. */
 enum { LOGIN_TOKEN_SIZE = 159 };
 enum err password_check(const struct auth_token *user, struct slice password, uint64_t wall_ms,
                         char text[LOGIN_TOKEN_SIZE + 1]);
 
 /* ---- rate limits */
 
-/* Records whether the cluster recognised the token.  Only a recognised token has its own limit. */
+/* Records whether the node has found the token in `credential` to be valid.  Only a valid token
+ * gets a rate limit of its own from admission_client_key. */
 void admission_set_verified(struct admission *admission, const struct credential *credential,
                             bool is_verified);
-/* The rate-limit key of a request: an identity or an address.  A token counts against its address
- * until the cluster has recognised it, since any client can make up tokens. */
+/* Returns the number under which the rate limits count a request: a hash of its identity, or
+ * `address_key` for an anonymous client.  A token counts as anonymous until the node has found it
+ * valid.  Otherwise a client could escape its limit by making up tokens. */
 uint64_t admission_client_key(const struct admission *admission,
                               const struct credential *credential, uint64_t address_key);
+/* Returns the number under which the rate limits count the anonymous clients at an IP address. */
 uint64_t admission_address_key(const struct admission *admission, const char *address);
-/* Milliseconds that this client must wait; 0: the request is admitted and charged `bytes`. */
+/* Applies the rate limits to a new request of `bytes` bytes.  Returns 0 if the request is admitted,
+ * and then counts it against the limits.  Otherwise returns how many milliseconds the client must
+ * wait. */
 uint64_t admission_admit(struct admission *admission, uint64_t client_key, size_t bytes,
                          uint64_t now_ms);
-/* Counts bytes of a response or of copied values, which may delay later requests. */
+/* Counts further bytes against the limits of an admitted request's client, such as the bytes of the
+ * response or of values that the request copies.  This may delay the client's later requests. */
 void admission_charge(struct admission *admission, uint64_t client_key, uint64_t bytes,
                       uint64_t now_ms);
-/* Rechecks a request that was admitted with `own` bytes; 0: it is still admitted. */
+/* Checks the limits on bytes again for a request that has been admitted.  `own` is the number of
+ * bytes already counted for this request, which are not held against it.  Returns 0 if the request
+ * may proceed, and otherwise the milliseconds to wait. */
 uint64_t admission_bytes_wait_ms(struct admission *admission, uint64_t client_key, size_t own,
                                  uint64_t now_ms);
 bool admission_limits_bytes(const struct admission *admission);
-bool admission_has_limits(
-    const struct admission *admission); /* else the above need not be called */
+/* Returns true if any of the four rate limits is set.  If none is, the caller may skip
+ * admission_admit and admission_charge. */
+bool admission_has_limits(const struct admission *admission);
 
-/* Authentication failures per address.  After too many in a short time, the response is "wait"
- * instead of "wrong"; admission_lockout_ms returns the wait in milliseconds. */
-bool admission_has_failures(const struct admission *admission,
-                            uint64_t now_ms); /* false: none is blocked */
+/* The next three functions slow down the guessing of tokens.  They count failed authentications for
+ * each address.  After too many failures in a short time, the address is locked out: a wrong token
+ * gets the response "wait" instead of "wrong".  admission_lockout_ms returns the remaining wait, or
+ * 0.
+ *
+ * admission_has_failures is a cheap check to make first.  If it returns false, no address is locked
+ * out. */
+bool admission_has_failures(const struct admission *admission, uint64_t now_ms);
 void admission_count_failure(struct admission *admission, const char *address, uint64_t now_ms);
 uint64_t admission_lockout_ms(struct admission *admission, const char *address, uint64_t now_ms);
 
-/* The same for passwords, by address and name, so that one client's wrong password does not lock
- * out all users on its machine. */
+/* Returns the number under which failed password logins are counted.  It depends on the address and
+ * on the user's name, so that one client with a wrong password does not lock out all users on its
+ * machine. */
 uint64_t admission_login_key(const struct admission *admission, const char *address,
                              struct slice name);
-/* Names one attempt to log in, for as long as the user keeps its password.  One that has failed
- * before needs no hashing and is not counted again: repeating it is not a guess. */
+/* Returns a hash that identifies one guess: this password for this user from this address.  The
+ * hash changes when the user gets a new password.  If admission_guess_has_failed knows the hash,
+ * the caller can refuse the login without the slow password hashing.  It need not count the failure
+ * again, because repeating a wrong password tells an attacker nothing. */
 uint64_t admission_guess_key(const struct admission *admission, uint64_t login_key,
                              struct slice name, const struct auth_token *user,
                              struct slice password);
@@ -137,18 +185,22 @@ bool admission_may_log_in(struct admission *admission, uint64_t login_key, uint6
 /* ---- the audit log */
 
 bool admission_has_audit(const struct admission *admission);
-/* Queues one line of JSON, including its line feed.  Never waits for the disk: if the queue is full
- * the line is dropped, and the log reports the loss. */
+/* Queues one line of JSON for the audit log.  `line` must include its line feed.  The function
+ * never waits for the disk.  If the queue is full, the line is dropped, and the node's ordinary log
+ * reports the loss. */
 void admission_audit(struct admission *admission, struct slice line);
-/* The same for a line that may be long.  It may use only the first half of the queue, so that long
- * lines never displace others.  False: it does not fit; pass a brief one to admission_audit. */
+/* Like admission_audit, for a line that may be long.  The line is queued only if the queue stays at
+ * most half full, so that long lines never crowd out short ones.  Otherwise returns false, and the
+ * caller should pass a shorter line to admission_audit. */
 bool admission_audit_if_room(struct admission *admission, struct slice line);
 
-/* Whether to log a refusal.  False if this client caused too many; call admission_count_omitted
- * then. */
+/* Returns true if a refused request of this client may be written to the audit log.  Returns false
+ * if the client has caused too many such lines recently.  The caller then omits the line, and calls
+ * admission_count_omitted. */
 bool admission_may_audit(struct admission *admission, uint64_t client_key, uint64_t now_ms);
 void admission_count_omitted(struct admission *admission);
-/* Refusals omitted since the last report.  Nonzero at most once a second. */
+/* Returns how many refused requests were left out of the audit log since the last nonzero result.
+ * The result is nonzero at most once a second, which limits how often the caller reports it. */
 uint64_t admission_take_omitted(struct admission *admission, uint64_t now_ms);
 
 #endif

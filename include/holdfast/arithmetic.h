@@ -1,4 +1,5 @@
-/* arithmetic.h - for unsigned sizes and times. */
+/* arithmetic.h - minimum, maximum and saturating subtraction for unsigned sizes and times.  These
+ * are functions, so unlike the macros MIN and MAX they evaluate each argument only once. */
 #ifndef HOLDFAST_ARITHMETIC_H
 #define HOLDFAST_ARITHMETIC_H
 
@@ -14,7 +15,7 @@ static inline uint64_t max_u64(uint64_t a, uint64_t b)
     return a > b ? a : b;
 }
 
-/* a - b, or 0. */
+/* Returns by how much `a` exceeds `b`.  Unlike a - b, the result does not wrap around below 0. */
 static inline uint64_t excess(uint64_t a, uint64_t b)
 {
     return a > b ? a - b : 0;

@@ -1,7 +1,12 @@
-/* auth.h - credentials, identities and permissions.
+/* auth.h - credentials, roles and permissions.
  *
- * Pure: no I/O, no clock.  src/admission extracts a request's credential.  The node checks it
- * against the replicated roles and tokens; writes are checked at apply time. */
+ * A credential is what a request presents: a token, a client certificate, or nothing.
+ * src/admission extracts it from the request.  The node then looks up the identity that the
+ * credential proves, among the tokens in the replicated state.  An identity has roles, and a role
+ * has permissions on keys or on administrative areas.  A write is checked when its log entry is
+ * applied, so that all nodes reach the same decision.
+ *
+ * The functions here are pure: they do no I/O and read no clock. */
 #ifndef HOLDFAST_AUTH_H
 #define HOLDFAST_AUTH_H
 
@@ -12,131 +17,183 @@
 /* ---- credentials */
 
 enum credential_kind {
-    CREDENTIAL_UNCHECKED = 0, /* without --auth: no checks, unless etcd's auth is enabled */
-    CREDENTIAL_NONE,          /* no credential */
-    CREDENTIAL_ROOT,  /* the root token with this `digest`, verified at admission: full access */
-    CREDENTIAL_TOKEN, /* `id`, the secret's SHA-256 `digest`, and the required `name` ("": any) */
-    CREDENTIAL_CERTIFICATE, /* `name`: the common name of a verified client certificate */
-    CREDENTIAL_NODE,        /* this node or another member, not a client: may do everything */
+    /* The node runs without --auth, so the request's credential was not read.  Such a request may
+     * do everything, unless authentication has been enabled through etcd's API. */
+    CREDENTIAL_UNCHECKED = 0,
+    CREDENTIAL_NONE, /* The request presented neither a token nor a client certificate. */
+    /* The request presented a token from this node's --root-token-file, which allows everything.
+     * src/admission has already verified it.  `digest` is the token's SHA-256. */
+    CREDENTIAL_ROOT,
+    /* The request presented a token of the cluster.  `id` is the token's id, and `digest` is the
+     * SHA-256 of its secret.  Unless `name` is empty, the stored token must have that name. */
+    CREDENTIAL_TOKEN,
+    /* The request came with a verified client certificate, whose common name is in `name`. */
+    CREDENTIAL_CERTIFICATE,
+    /* The request comes from this node or another member, not a client, and may do everything. */
+    CREDENTIAL_NODE,
 };
 
 enum { AUTH_DIGEST_SIZE = 32, AUTH_SALT_SIZE = 16 };
-#define GENERATION_ANY UINT32_MAX /* of a credential that does not depend on the password */
+/* The `generation` of a credential that stays valid when the user's password changes. */
+#define GENERATION_ANY UINT32_MAX
 
 struct credential {
     enum credential_kind kind;
-    uint32_t generation; /* of the token's password; set by the node */
-    /* The secret was valid earlier in this call.  From then on `id` is enough,
-     * so a watch or a stream of keepalives outlasts a change of the password. */
+    /* The version number of the user's password against which the node has checked this credential.
+     * The node sets it, so that a write fails if the password changes before the write is
+     * applied. */
+    uint32_t generation;
+    /* True if the node has already verified the token's secret earlier in the same request.  Later
+     * checks then need only `id`.  So a long request, such as a watch or a stream of lease
+     * keepalives, continues after the user's password has changed. */
     bool is_confirmed;
     struct {
-        uint64_t key, issued_ms; /* key 0: it is not a login token */
+        /* These fields are set for a login token, which a user gets in exchange for a password.
+         * `key` is a hash of the token, or 0 for any other kind of credential. */
+        uint64_t key, issued_ms;
     } login;
     uint64_t id;
     unsigned char digest[AUTH_DIGEST_SIZE];
-    unsigned char salt[AUTH_SALT_SIZE]; /* the stored one; set by the node, for admission_seal */
+    /* The salt of the user's password.  The node copies it from the stored token, because
+     * admission_seal needs it to encrypt the token for a cookie. */
+    unsigned char salt[AUTH_SALT_SIZE];
     char name[IDENTITY_NAME_MAX + 1];
-    /* Not NULL: a token from a watch cookie, of which only `id` is known so far.  The node has it
-     * decrypted when it checks the credential (node_host.unseal).  Borrowed from the request. */
+    /* The encrypted token, if the request authenticates with the cookie that browsers use for
+     * watches.  Otherwise NULL.  While it is set, only `id` is known.  The node decrypts the token
+     * through node_host.unseal when it checks the credential.  The blob belongs to the request. */
     const struct blob *sealed;
-    uint64_t cookie_key; /* a hash of that cookie, which outlasts `sealed`; 0: there is no cookie */
+    /* A hash of the watch cookie, or 0 if the request has none.  Unlike `sealed`, it stays set
+     * after the token has been decrypted. */
+    uint64_t cookie_key;
 };
 
-/* Compares in constant time. */
+/* Returns true if the digests are equal.  The comparison takes constant time, so its duration tells
+ * an attacker nothing about a stored digest. */
 bool auth_same_digest(const unsigned char a[AUTH_DIGEST_SIZE],
                       const unsigned char b[AUTH_DIGEST_SIZE]);
 
 /* ---- permissions, roles, tokens */
 
-/* Administrative permissions, as bits. */
+/* The areas of administration that a role can be allowed to use.  A set of areas is a bit mask. */
 enum auth_area {
-    AREA_MEMBERS = 1 << 0, /* change the members, move leadership */
-    AREA_BACKUP = 1 << 1,  /* copy the whole state */
-    AREA_AUTH = 1 << 2,    /* roles and tokens */
-    AREA_OPERATE = 1 << 3, /* reload, and other changes to a node */
+    AREA_MEMBERS = 1 << 0, /* Allows changing the members and transferring the leadership. */
+    AREA_BACKUP = 1 << 1,  /* Allows downloading a backup, which contains the whole state. */
+    AREA_AUTH = 1 << 2,    /* Allows managing roles and tokens. */
+    AREA_OPERATE = 1 << 3, /* Allows operating a node, such as reloading its configuration. */
     AREA_ALL = AREA_MEMBERS | AREA_BACKUP | AREA_AUTH | AREA_OPERATE,
 };
 
-/* A permission with ACCESS_WRITE includes reading.  Decisions ask only for the first two. */
+/* What a permission allows on its keys.  ACCESS_WRITE includes reading, and ACCESS_WRITE_ONLY does
+ * not.  The auth_allows_* functions take only ACCESS_READ or ACCESS_WRITE, to ask about reading or
+ * about writing. */
 enum auth_access { ACCESS_READ = 1, ACCESS_WRITE = 2, ACCESS_WRITE_ONLY = 3 };
 const char *auth_access_name(enum auth_access access);
 
 enum auth_scope { GRANT_KEY = 1, GRANT_PREFIX = 2, GRANT_ADMIN = 3, GRANT_RANGE = 4 };
-const char *auth_scope_name(enum auth_scope scope); /* of `key`: "key", "prefix" or "start" */
+/* Returns the name that the API gives to a permission's `key` field in this scope: "key" for a
+ * single key, "prefix" for a prefix, and "start" for a range. */
+const char *auth_scope_name(enum auth_scope scope);
 
-/* For example, { GRANT_PREFIX, ACCESS_WRITE, .key = "app/" } allows reading and writing "app/a",
- * and listing "app/x/", but not listing "ap". */
+/* One permission of a role.  For example, { GRANT_PREFIX, ACCESS_WRITE, .key = "app/" } allows
+ * reading and writing the key "app/a", and listing the prefix "app/x/".  It does not allow listing
+ * the prefix "ap", which also covers other keys. */
 struct auth_permission {
     enum auth_scope scope;
-    enum auth_access access; /* KEY, PREFIX, RANGE */
-    uint32_t areas;          /* ADMIN: at least one */
-    struct slice key;        /* KEY: 1..KEY_SIZE_MAX bytes; PREFIX: may be empty, which is every
-                              * key */
-    struct slice end;        /* RANGE: from `key` up to this one, excluded; size 0: no bound */
+    /* What is allowed on the keys.  It is 0 for GRANT_ADMIN, which covers no keys. */
+    enum auth_access access;
+    /* For GRANT_ADMIN, a mask of at least one `enum auth_area`.  It is 0 for the other scopes. */
+    uint32_t areas;
+    /* The single key, the prefix, or the first key of the range.  A single key has 1 to
+     * KEY_SIZE_MAX bytes.  An empty prefix covers all keys. */
+    struct slice key;
+    /* For GRANT_RANGE, the first key after the range.  If `end` is empty, the range has no upper
+     * bound. */
+    struct slice end;
 };
 
-/* Converts a range to the equivalent prefix, if any, so that edits recognise it. */
+/* Turns a GRANT_RANGE permission into a GRANT_PREFIX one if its range covers exactly one prefix.
+ * Granting and revoking compare permissions field by field, so the same keys must have one form. */
 void auth_simplify(struct auth_permission *permission);
-/* Whether the range is empty, so that granting it would have no effect. */
+/* Returns true if the permission is for an empty range, so that granting it would have no
+ * effect. */
 bool auth_covers_no_key(const struct auth_permission *permission);
 
 struct auth_role {
     struct slice name;
-    uint32_t n; /* may be 0 */
+    uint32_t n; /* The number of entries in `permissions`, which may be 0. */
     struct auth_permission permissions[ROLE_PERMISSIONS_MAX];
 };
 
+/* An identity as the cluster stores it.  It authenticates with a random secret, with a password
+ * (such an identity is called a user), or with a client certificate. */
 struct auth_token {
-    uint64_t id;       /* not 0 */
-    struct slice name; /* of the identity; unique */
-    bool certificate;  /* no secret: authenticates by a client certificate with this common
-                        * name */
-    unsigned char digest[AUTH_DIGEST_SIZE]; /* SHA-256 of the secret; zeros with `certificate` */
-    /* Not 0: it is a user, whose secret is derived from a password and the salt.  Counts the
-     * passwords that it has had.  A client certificate with its name is accepted, too. */
+    uint64_t id;       /* The id is never 0. */
+    struct slice name; /* The name of the identity.  No two tokens have the same name. */
+    /* True if the identity has no secret, and authenticates with a client certificate whose common
+     * name is `name`. */
+    bool certificate;
+    /* The SHA-256 of the token's secret.  It is all zeros if `certificate` is true. */
+    unsigned char digest[AUTH_DIGEST_SIZE];
+    /* For a user, the version number of the password: it starts at 1, and grows with each new
+     * password.  It is 0 for an identity without a password.  A user's secret is derived from the
+     * password and `salt`.  A user may also authenticate with a client certificate for its name. */
     uint32_t generation;
     unsigned char salt[AUTH_SALT_SIZE];
-    uint64_t expires_ms; /* wall clock; 0: never */
+    /* When the token expires, in milliseconds since 1970.  0 means that it never expires. */
+    uint64_t expires_ms;
     uint32_t n_roles;
-    struct slice roles[TOKEN_ROLES_MAX]; /* names; each must exist, none twice */
+    /* The names of the identity's roles.  Each role must exist, and may be listed only once. */
+    struct slice roles[TOKEN_ROLES_MAX];
 };
 
-/* This role has all permissions and always exists.  etcd's clients may store a role of this name,
- * whose permissions are ignored, and a user. */
+/* The name of the built-in role that has all permissions and always exists.  Clients of etcd's API
+ * may still create a role and a user with this name, as etcd requires.  The permissions of that
+ * stored role are ignored. */
 #define AUTH_ROOT "root"
 const struct auth_role *auth_root_role(void);
 
-/* A role or token name is 1..IDENTITY_NAME_MAX bytes of UTF-8 without control characters.  It may
- * not be "root". */
+/* Returns true if `name` is valid for an ordinary role or token.  It must have 1 to
+ * IDENTITY_NAME_MAX bytes of UTF-8 without control characters, and must not be "root". */
 bool auth_name_valid(struct slice name);
 bool auth_name_is_root(struct slice name);
-bool auth_name_storable(struct slice name); /* either of the two */
-/* Names, numbers and sizes are within their limits. */
+/* Returns true if `name` passes auth_name_valid or is "root", which etcd's clients may store. */
+bool auth_name_storable(struct slice name);
+/* The next three functions return true if all fields are within their limits and consistent with
+ * each other.  They do not check whether a role that a token names exists. */
 bool auth_permission_valid(const struct auth_permission *permission);
 bool auth_role_valid(const struct auth_role *role);
 bool auth_token_valid(const struct auth_token *token);
 
-/* "members", "backup", "auth", "operate", "all"; 0: there is no such area. */
+/* Returns the mask for the area `name`, which is "members", "backup", "auth", "operate" or "all".
+ * Returns 0 for any other name. */
 uint32_t auth_area_of(struct slice name);
-/* NULL: not exactly one area, nor all. */
+/* Returns the name of a single area, or "all" for AREA_ALL.  Returns NULL for any other mask. */
 const char *auth_area_name(uint32_t area);
 
-/* ---- edits: changes to a part of a role or token, so that concurrent ones all take effect */
+/* ---- edits
+ *
+ * An edit changes one part of a role or token, such as one permission.  So concurrent edits of the
+ * same role all take effect, whereas replacing the whole role would lose all but the last. */
 
 enum auth_edit_kind {
-    EDIT_ENABLE = 1, /* every node requires an identity from here on */
+    /* Turns authentication on: from this log entry on, every node requires an identity. */
+    EDIT_ENABLE = 1,
     EDIT_DISABLE,
-    EDIT_SET_PASSWORD, /* user, salt, digest */
-    EDIT_GRANT_ROLE,   /* user, role */
+    /* Gives `user` a new password.  The edit carries the password's `salt` and `digest`. */
+    EDIT_SET_PASSWORD,
+    EDIT_GRANT_ROLE, /* Adds `role` to the roles of `user`. */
     EDIT_REVOKE_ROLE,
-    EDIT_ADD_ROLE,         /* role */
-    EDIT_GRANT_PERMISSION, /* role, permission; replaces those for exactly the same keys */
+    EDIT_ADD_ROLE, /* Creates `role`, without any permissions. */
+    /* Adds `permission` to `role`, replacing any permission for exactly the same keys. */
+    EDIT_GRANT_PERMISSION,
     EDIT_REVOKE_PERMISSION,
 };
 
 struct auth_edit {
     enum auth_edit_kind kind;
-    struct slice user, role; /* size 0 if the kind has none */
+    /* The names of the user and the role that the edit concerns.  A name is empty if this kind of
+     * edit does not use it. */
+    struct slice user, role;
     struct auth_permission permission;
     unsigned char salt[AUTH_SALT_SIZE], digest[AUTH_DIGEST_SIZE];
 };
@@ -145,56 +202,73 @@ bool auth_edit_has_user(enum auth_edit_kind kind);
 bool auth_edit_has_role(enum auth_edit_kind kind);
 bool auth_edit_has_permission(enum auth_edit_kind kind);
 bool auth_edit_valid(const struct auth_edit *edit);
-/* The result borrows from the edit.  ERR_TOO_LARGE; ERR_CONDITION_FAILED: nothing to revoke. */
+/* These two functions apply an edit to a role or to a token, which afterwards may point into the
+ * edit's memory.  They return ERR_TOO_LARGE if there would be too many permissions or roles.  They
+ * return ERR_CONDITION_FAILED if the permission or role to revoke was not granted. */
 enum err auth_edit_role(struct auth_role *role, const struct auth_edit *edit);
 enum err auth_edit_token(struct auth_token *token, const struct auth_edit *edit);
 bool auth_has_role(const struct auth_token *token, struct slice role);
 
 /* ---- decisions */
 
-/* The keys from the beginning of one permission to the end of another. */
+/* A contiguous range of allowed keys, merged from one or more permissions.  It begins where the
+ * permission `first` begins, and ends where the permission `last` ends. */
 struct auth_span {
     const struct auth_permission *first, *last;
 };
 
-/* What the roles of an identity allow together.  An identity may have 1,024 permissions, and each
- * step of a request is checked, so the permissions are sorted once and each check is a binary
- * search.  Zeros: nothing is allowed. */
+/* Everything that the roles of one identity allow together.  An identity may have 1,024
+ * permissions, and each operation of a request must be checked.  So the permissions are sorted and
+ * merged into key ranges once, and each check is a binary search.  A zeroed struct allows
+ * nothing. */
 struct auth_rights {
     uint32_t areas;
     struct auth_spans {
-        struct auth_span *at; /* in order; no two of them overlap or touch */
+        /* The `n` allowed key ranges, in ascending order.  No two of them overlap or are
+         * adjacent. */
+        struct auth_span *at;
         size_t n;
     } read, write;
 };
-/* Borrows the roles until auth_rights_fini. */
+/* Computes the rights that the `n` roles give together.  `rights` points into the roles, so they
+ * must stay valid and unchanged until auth_rights_fini. */
 void auth_rights_init(struct auth_rights *rights, const struct auth_role *const *roles, uint32_t n);
 void auth_rights_fini(struct auth_rights *rights);
 
 bool auth_allows_key(const struct auth_rights *rights, enum auth_access access, struct slice key);
-/* All keys with this prefix. */
+/* Returns true if `access` is allowed on every possible key that begins with `prefix`. */
 bool auth_allows_prefix(const struct auth_rights *rights, enum auth_access access,
                         struct slice prefix);
-/* All keys from `lower` on, up to `upper`, excluded; size 0: no bound.  Several permissions may
- * cover it together. */
+/* Returns true if `access` is allowed on every possible key in [lower, upper).  An empty `upper`
+ * means that the range has no end.  Several permissions may cover the range together. */
 bool auth_allows_range(const struct auth_rights *rights, enum auth_access access,
                        struct slice lower, struct slice upper);
-/* The access extends from `key` up to *end, excluded (size 0: no bound).  *end borrows `rights`
- * or `buf`; `key` may be in `buf`.  False: `key` itself is not allowed. */
+/* Returns true if `access` is allowed on `key`, and then also reports how far the allowed keys
+ * continue: all keys in [key, *end) are allowed.  An empty *end means that they continue without
+ * end.  *end points into the roles of `rights` or into `buf`.  `key` may itself be stored in
+ * `buf`. */
 bool auth_allows_from(const struct auth_rights *rights, enum auth_access access, struct slice key,
                       unsigned char buf[KEY_SIZE_MAX + 1], struct slice *end);
-/* Narrows a range to its first readable part, or its last if `backward`.  The bounds may then
- * borrow `rights` or `buf`.  False: no key in it is readable. */
+/* Narrows the key range [*lower, *upper) to its first contiguous part that is readable, or to its
+ * last such part if `backward` is true.  The new bounds may point into the roles of `rights` or
+ * into `buf`.  Returns false, and leaves the bounds unchanged, if no key in the range is
+ * readable. */
 bool auth_narrow_to_readable(const struct auth_rights *rights, bool backward,
                              unsigned char buf[KEY_SIZE_MAX + 1], struct slice *lower,
                              struct slice *upper);
 
-/* All of these areas. */
+/* Returns true if `rights` includes every administrative area in the mask `areas`. */
 bool auth_allows_areas(const struct auth_rights *rights, uint32_t areas);
 
-/* The missing permission in the words of the API, to follow "this needs": `write on key "app/a"`,
- * `read on prefix "app/"`, `read on all keys`, `read on keys from "a" to "b"`, `admin on
- * "members"`.  Long keys are truncated; bytes outside printable ASCII appear as \xNN. */
+/* The auth_describe_* functions name a missing permission, for an error message that begins with
+ * "this needs".  Long keys are truncated, and bytes outside printable ASCII appear as \xNN.
+ * Examples:
+ *
+ *     write on key "app/a"
+ *     read on prefix "app/"
+ *     read on all keys
+ *     read on keys from "a" to "b"
+ *     admin on "members" */
 enum { AUTH_WHY_MAX = 240 };
 void auth_describe_key(enum auth_access access, struct slice key, char out[AUTH_WHY_MAX + 1]);
 void auth_describe_prefix(enum auth_access access, struct slice prefix, char out[AUTH_WHY_MAX + 1]);
@@ -202,10 +276,10 @@ void auth_describe_range(enum auth_access access, struct slice lower, struct sli
                          char out[AUTH_WHY_MAX + 1]);
 void auth_describe_areas(uint32_t areas, char out[AUTH_WHY_MAX + 1]);
 
-/* ---- what an operation needs besides the keys that it names */
+/* ---- what a request needs besides permissions on the keys that it names */
 
 struct auth_need {
-    bool identity; /* any valid one */
+    bool identity; /* True if the client must be authenticated, no matter as which identity. */
     uint32_t areas;
 };
 

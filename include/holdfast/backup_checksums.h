@@ -1,5 +1,6 @@
-/* backup_checksums.h - the checksums of backups: XXH3 as the nodes make it, SHA-256 for standard
- * tools. */
+/* backup_checksums.h - computes two checksums of a backup in one pass.  XXH3 is the checksum that
+ * the nodes compute, so it shows whether a download is intact.  SHA-256 lets an operator verify the
+ * saved file with standard tools such as sha256sum. */
 #ifndef HOLDFAST_BACKUP_CHECKSUMS_H
 #define HOLDFAST_BACKUP_CHECKSUMS_H
 
@@ -12,22 +13,25 @@ enum { SHA256_SIZE = 32, SHA256_TEXT_MAX = 65, SUMS_PATH_MAX = 4096 };
 struct checksums;
 
 struct checksums *checksums_new(void);
-void checksums_free(struct checksums *sums); /* NULL is fine */
+void checksums_free(struct checksums *sums); /* Does nothing if `sums` is NULL. */
 void checksums_reset(struct checksums *sums);
 void checksums_add(struct checksums *sums, const void *data, size_t size);
 uint64_t checksums_xxh3(const struct checksums *sums);
 void checksums_sha256(const struct checksums *sums, char out[SHA256_TEXT_MAX]);
 void checksums_sha256_bytes(const struct checksums *sums, unsigned char out[SHA256_SIZE]);
 
-/* `<file>.sha256`, as `sha256sum -c` reads it in that directory; durable.  False with a message in
- * `why` (WHY_MAX bytes). */
+/* Durably writes the checksum file `<file>.sha256`, in the format that `sha256sum -c` accepts when
+ * it is run in the file's directory.  On failure, returns false and writes a message to `why`, a
+ * buffer of WHY_MAX bytes. */
 bool checksums_write(const char *file, const char *sha256, char *why);
-/* Reads `<file>.sha256`.  0; ENOENT: missing; EINVAL: malformed; or errno. */
+/* Reads the checksum that is recorded in `<file>.sha256`.  Returns 0 on success, ENOENT if that
+ * file is missing, EINVAL if it is malformed, or another errno value. */
 int checksums_read(const char *file, char sha256[SHA256_TEXT_MAX]);
-/* SHA-256 of what is in the file now. 0 or errno. */
+/* Reads `file`, and computes the SHA-256 of its contents.  Returns 0 or an errno value. */
 int checksums_of_file(const char *file, char sha256[SHA256_TEXT_MAX]);
-/* A file saved through etcd's API ends with the SHA-256 of the bytes before it.  0: it matches;
- * ENOENT: there is none; EINVAL: it differs; or errno. */
+/* Verifies a backup that was saved through etcd's API.  Such a file ends with a trailer: the
+ * SHA-256 of all bytes before it.  Returns 0 if the trailer matches, EINVAL if it does not, ENOENT
+ * if the file has no trailer, or another errno value. */
 int checksums_check_trailer(const char *file);
 
 #endif

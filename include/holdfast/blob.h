@@ -1,4 +1,6 @@
-/* blob.h - bytes: borrowed (struct slice) or reference-counted (struct blob). */
+/* blob.h - the two ways in which Holdfast passes bytes around.  A `struct slice` points to bytes
+ * that belong to someone else.  A `struct blob` owns its bytes and counts its references, so that
+ * several modules and threads can share one value without copying it. */
 #ifndef HOLDFAST_BLOB_H
 #define HOLDFAST_BLOB_H
 
@@ -9,32 +11,38 @@
 #include <stdint.h>
 #include <string.h>
 
-/* Borrowed bytes; the function that returns them documents their lifetime.  data may be NULL if
- * size is 0. */
+/* A pointer to borrowed bytes, with their size.  A function that returns a slice documents how long
+ * the bytes stay valid.  `data` may be NULL if `size` is 0. */
 struct slice {
     const void *data;
     size_t size;
 };
 
-/* Shared bytes.  Written by its creator before it is shared, never after; the count is
- * atomic, so any thread may hold a reference. */
+/* Bytes with a reference count.  The creator fills in the bytes before it shares the blob, and they
+ * never change afterwards.  The count is atomic, so any thread may hold a reference. */
 struct blob {
     atomic_uint references;
-    size_t size; /* bytes in use; the creator may lower it before sharing */
+    /* The number of bytes in `data`.  The creator may reduce it before sharing the blob. */
+    size_t size;
     unsigned char data[];
 };
 
-/* A blob of `size` uninitialised bytes with one reference.  Exits when memory is exhausted: every
- * caller's size is bounded by a limit checked before. */
+/* Returns a blob of `size` uninitialised bytes, with one reference.  The process exits if memory is
+ * exhausted.  A client cannot provoke that with a huge size, because every caller has checked the
+ * size against a limit. */
 struct blob *blob_new(size_t size);
 struct blob *blob_copy(struct slice bytes);
-struct blob *blob_ref(struct blob *blob); /* returns its argument */
-void blob_unref(struct blob *blob);       /* NULL is fine */
+struct blob *blob_ref(struct blob *blob); /* Adds a reference, and returns `blob`. */
+/* Drops a reference, and frees the blob if that was the last one.  Does nothing for NULL. */
+void blob_unref(struct blob *blob);
 
-/* malloc and friends for small things; they exit when memory is exhausted. */
-void *memory_new(size_t size);                           /* zeroed */
-void *memory_new_array(size_t count, size_t size);       /* zeroed; checks the product */
-void *memory_grow(void *old, size_t count, size_t size); /* realloc of count * size; not zeroed */
+/* The next four functions allocate small objects, which the caller releases with free().  They
+ * never return NULL: the process exits if memory is exhausted. */
+void *memory_new(size_t size); /* The memory is filled with zeros. */
+/* Like calloc, this zeroes the memory and detects an overflow of count * size. */
+void *memory_new_array(size_t count, size_t size);
+/* Reallocates `old` to count * size bytes.  The added bytes are not zeroed. */
+void *memory_grow(void *old, size_t count, size_t size);
 char *memory_strdup(const char *text);
 
 static inline struct slice slice_of(const void *data, size_t size)
@@ -52,7 +60,8 @@ static inline struct slice blob_slice(const struct blob *blob)
     return (struct slice){ blob->data, blob->size };
 }
 
-/* Returns the end of the copy.  Unlike memcpy, it accepts an empty slice without data. */
+/* Copies `bytes` to `out`, and returns the address just after the copy.  Unlike memcpy, this
+ * function accepts a NULL source if the size is 0. */
 static inline void *slice_copy(void *out, struct slice bytes)
 {
     if (bytes.size == 0)
@@ -71,7 +80,8 @@ static inline bool slice_has_prefix(struct slice bytes, struct slice prefix)
            (prefix.size == 0 || memcmp(bytes.data, prefix.data, prefix.size) == 0);
 }
 
-/* Numbers of up to 8 bytes, at any alignment. */
+/* The next four functions read and write an unsigned number that is stored in `size` bytes, at most
+ * 8.  The address need not be aligned. */
 static inline uint64_t little_endian_get(const void *bytes, size_t size)
 {
     uint64_t number = 0;
@@ -98,15 +108,19 @@ static inline void big_endian_put(void *out, uint64_t number, size_t size)
     memcpy(out, (char *)&number + sizeof number - size, size);
 }
 
-/* Bytewise order, with a prefix sorting first: LMDB's default key order. */
+/* Compares two slices byte by byte, and returns a negative number, 0 or a positive number, as
+ * memcmp does.  A prefix sorts before the longer slice.  This is LMDB's default order of keys. */
 int slice_compare(struct slice a, struct slice b);
-/* The smallest key above all keys with `prefix`, written to `out` (prefix.size bytes).  Size 0 if
- * no such key exists, as for a prefix of only 0xff bytes. */
+/* Returns the smallest key that is greater than all keys that begin with `prefix`.  For "app/",
+ * that key is "app0".  The result is stored in `out`, which must hold prefix.size bytes.  The
+ * result is empty if no such key exists, because the prefix is empty or has only 0xff bytes. */
 struct slice slice_prefix_end(struct slice prefix, unsigned char *out);
-/* Narrows the range from *lower up to *upper, excluded, to its part from `from` up to `to`.  Size
- * 0: no bound.  False: that part is empty. */
+/* Intersects the key range [*lower, *upper) with the range [from, to), and stores the intersection
+ * in *lower and *upper.  An empty slice means that the range has no bound on that side.  Returns
+ * false if the intersection contains no key. */
 bool slice_narrow(struct slice *lower, struct slice *upper, struct slice from, struct slice to);
-/* Parses decimal digits.  False, with *number unchanged, on other input or overflow. */
+/* Parses `text` as an unsigned decimal number.  Returns false, and leaves *number unchanged, if the
+ * text is empty, has anything but digits, or overflows 64 bits. */
 bool slice_number(struct slice text, uint64_t *number);
 
 #endif

@@ -1,10 +1,22 @@
-/* budget.h - an amount of something that clients share, and that none can use up for the others.
+/* budget.h - shares a limited resource, such as memory or watches, among clients, so that no client
+ * can use it up for the others.
  *
- * Up to the limit, any client gets what it asks for.  Beyond it, small holders get an overdraft of
- * a third, and the largest holders give way.  Anonymous clients share, by the same rule, what the
- * identities leave, but at least an eighth.  docs/internals/FAIRNESS.md has an example.
+ * Up to the limit, any client gets what it asks for.  Beyond the limit there is an overdraft of a
+ * third of the limit.  Only a client that holds at most half as much as the largest holder may use
+ * the overdraft.  The largest holder then has to give up the excess.  With a limit of 100:
  *
- * Thread-safe and deterministic.  An empty budget owns no memory. */
+ *     A asks for 100   granted
+ *     A asks for 1     refused
+ *     B asks for 30    granted from the overdraft; A must give up 30
+ *     B asks for 30    refused, because 60 is more than half of A's 70
+ *
+ * Authenticated clients ("identities") and anonymous clients are in separate pools, and the rule
+ * applies within each pool.  Identities may use the whole limit.  Anonymous clients share what the
+ * identities leave, but at least an eighth of the limit.  See docs/internals/FAIRNESS.md.
+ *
+ * A budget only counts; the caller refuses requests and evicts clients.  All functions are
+ * thread-safe and deterministic.  A budget of which nothing is held owns no memory, so it needs no
+ * destructor. */
 #ifndef HOLDFAST_BUDGET_H
 #define HOLDFAST_BUDGET_H
 
@@ -13,35 +25,48 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* A client is any number.  Without this bit it is anonymous. */
+/* The caller identifies each client by an arbitrary 64-bit number.  This bit is set in the number
+ * of an authenticated client, and clear in that of an anonymous one. */
 #define CLIENT_IDENTITY (UINT64_C(1) << 63)
-/* The limit whose overdrafts, of the identities and of the anonymous eighth, end at `ceiling`.
- * Anonymous clients that came first may hold more, until they have given way. */
+/* Returns the limit to give to budget_init if the total use must stay within `ceiling`.  The total
+ * can reach 1.5 times the limit: authenticated clients may hold the limit, anonymous clients an
+ * eighth of it, and both may overdraw by a third.  Anonymous clients that were there first can push
+ * the total above `ceiling`, until they have been evicted. */
 #define BUDGET_BELOW(ceiling) ((ceiling) / 3 * 2)
 
 struct budget {
     uint64_t limit;
-    pthread_mutex_t mutex; /* for the rest, which is private */
+    pthread_mutex_t mutex; /* Protects the fields below, which only budget.c may access. */
     RB_HEAD(budget_clients, budget_holder) clients;
     struct budget_pool {
         uint64_t used;
-        bool contested; /* a small holder has needed the overdraft */
+        /* True if a client with a small share has asked for more than the pool's limit allows, so
+         * the largest holder must give something up.  Cleared when the pool is within its limit
+         * again. */
+        bool contested;
         RB_HEAD(budget_amounts, budget_holder) amounts;
     } identities, anonymous;
 };
 
 void budget_init(struct budget *budget, uint64_t limit);
+/* Returns true if `client` may take `amount` more.  The amount is not counted until the caller
+ * calls budget_add. */
 bool budget_allows(struct budget *budget, uint64_t client, uint64_t amount);
-/* Counts the amount, whether it was allowed or not; a negative one is given back. */
+/* Adds `amount` to what `client` holds, even if that exceeds the limit.  Pass a negative amount
+ * when the client releases something. */
 void budget_add(struct budget *budget, uint64_t client, int64_t amount);
 void budget_move(struct budget *budget, uint64_t from, uint64_t to, uint64_t amount);
 uint64_t budget_held(struct budget *budget, uint64_t client);
 
 struct budget_victim {
     uint64_t client, held;
-    uint64_t excess; /* to be freed now; 0: the budget is not overdrawn */
+    /* How much must be freed now to get back to the limit.  0 if nothing needs to be freed. */
+    uint64_t excess;
 };
-/* The client that is next to give way. */
+/* Returns the client that the caller should evict first, and how much that client holds.  It is the
+ * largest anonymous holder while anonymous clients have more than their guaranteed eighth, and
+ * otherwise the largest authenticated holder.  An overdraft among authenticated clients is always
+ * repaid by one of them. */
 struct budget_victim budget_victim(struct budget *budget);
 
 #endif

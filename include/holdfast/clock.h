@@ -1,5 +1,7 @@
-/* clock.h - clocks and random numbers.  src/raft, src/statemachine and src/node do not use them:
- * they are given the time and a seed, so that tests can replay a run. */
+/* clock.h - reads the system's clocks and its source of random numbers.
+ *
+ * src/raft, src/statemachine and src/node must not call these functions.  Their callers pass them
+ * the time and a random seed, so that tests can replay a run exactly. */
 #ifndef HOLDFAST_CLOCK_H
 #define HOLDFAST_CLOCK_H
 
@@ -7,14 +9,18 @@
 
 uint64_t clock_monotonic_ms(void);
 uint64_t clock_monotonic_us(void);
-/* The same, but also runs while the machine is suspended, where the system has such a clock.  Used
- * to time promises between nodes. libevent's timers do not run during suspend. */
+/* The boot clock is monotonic too, but it keeps running while the machine is suspended.  Use it for
+ * periods that other nodes rely on, such as the leader's lease, because time passes for those nodes
+ * during the suspension.  libevent's timers stand still in that time.  On a system without a boot
+ * clock, these two functions read the monotonic clock. */
 uint64_t clock_boot_ms(void);
 uint64_t clock_boot_us(void);
-uint64_t clock_wall_ms(void);       /* since 1970-01-01 UTC */
-uint64_t clock_thread_cpu_us(void); /* processor time that the calling thread has used */
+uint64_t clock_wall_ms(void); /* Returns the milliseconds since 1970-01-01 UTC. */
+/* Returns the processor time that the calling thread has used since it started. */
+uint64_t clock_thread_cpu_us(void);
 
-/* `size` bytes from the kernel's random source; exits if it is unavailable. */
+/* Fills `out` with `size` bytes from the kernel's cryptographic random source.  The process exits
+ * if that source is unavailable. */
 void random_bytes(void *out, uint64_t size);
 
 #endif

@@ -1,4 +1,8 @@
-/* command_line.h - command lines: flags from a table, what --help prints, and exit statuses. */
+/* command_line.h - parses the command line of a subcommand, such as `holdfast get`.
+ *
+ * A subcommand describes its flags in a table of `struct flag`.  Each row names a function that
+ * parses the flag's value, and the offset at which the value is stored in the subcommand's struct
+ * of options.  The same table supplies the defaults and the text of --help. */
 #ifndef HOLDFAST_COMMAND_LINE_H
 #define HOLDFAST_COMMAND_LINE_H
 
@@ -6,81 +10,108 @@
 
 #include <stdio.h>
 
-/* Exit statuses of client commands; documented in holdfast(1). */
+/* The exit statuses of the client's subcommands.  They are documented in holdfast(1). */
 enum command_status {
     COMMAND_OK = 0,
-    COMMAND_NOT_FOUND = 1, /* no such key, a condition does not hold; a failed tour */
+    /* The key does not exist, a condition does not hold, or a step of `holdfast demo` failed. */
+    COMMAND_NOT_FOUND = 1,
     COMMAND_USAGE = 2,
     COMMAND_NO_CLUSTER = 3,
-    COMMAND_UNKNOWN = 4, /* it is not known whether the write was applied */
+    COMMAND_UNKNOWN = 4, /* The client could not find out whether the write was applied. */
 };
 
-/* Prints "holdfast: " and a message to standard error; returns `status`. */
+/* Prints "holdfast: " and the message to standard error, and returns `status`. */
 int command_fail(int status, const char *format, ...) __attribute__((format(printf, 2, 3)));
 #define usage_error(...) command_fail(COMMAND_USAGE, __VA_ARGS__)
-#define print_failure(...) command_fail(false, __VA_ARGS__) /* returns false, not an exit status   \
-                                                             */
+/* Prints an error like usage_error, but returns false instead of an exit status. */
+#define print_failure(...) command_fail(false, __VA_ARGS__)
 
 /* ---- flags */
 
 struct flag;
-/* Reads a value to `at`.  False with a message in `why` (WHY_MAX bytes). */
+/* Parses `text`, the value of a flag, and stores the result at the address `at`.  If the value is
+ * invalid, returns false and writes a message to `why`, a buffer of WHY_MAX bytes. */
 typedef bool flag_read_fn(const struct flag *flag, const char *text, void *at, char *why);
 
-/* A table of flags ends with a row without a name. */
+/* One row in a table of flags.  The table ends with a row whose `name` is NULL. */
 struct flag {
     const char *name;
-    const char *argument; /* its value, as --help shows it; NULL: the flag alone means "true" */
+    /* The placeholder that --help shows for the flag's value, such as "FILE".  NULL means that the
+     * flag needs no value: giving the flag alone means "true". */
+    const char *argument;
     const char *help;
     flag_read_fn *read;
-    size_t at;                /* offset of the value in the struct that is filled */
-    const char *fallback;     /* the default, as on the command line; NULL: none */
-    uint64_t min, max;        /* of counts, durations (ms) and sizes (bytes) */
-    const char *const *words; /* of choices; ends with NULL */
-    unsigned groups;          /* a bit for each command, or kind of command, that takes it */
-    const char *former_name;  /* still accepted; NULL: none */
+    size_t at; /* The offset of this flag's field in the caller's struct of options. */
+    /* The default value, written as on the command line.  NULL if the flag has no default. */
+    const char *fallback;
+    /* The allowed range of a count, of a duration in milliseconds, or of a size in bytes. */
+    uint64_t min, max;
+    /* The values that a flag with flag_choice accepts.  The array ends with NULL. */
+    const char *const *words;
+    /* Several subcommands can share one table.  This mask has a bit for each subcommand, or family
+     * of subcommands, that accepts the flag. */
+    unsigned groups;
+    const char *former_name; /* An older name of the flag that is still accepted, or NULL. */
     /* If not NULL, this row begins a section of the help with this title.  Sections are shown only
      * for a command that takes the whole table. */
     const char *heading;
-    bool is_hidden;       /* few users need it: only --help-all lists it */
-    bool needs_full_name; /* it is too destructive to be abbreviated */
+    /* True for a flag that few users need.  --help omits the flag, and --help-all lists it. */
+    bool is_hidden;
+    /* True for a flag that is so destructive that an abbreviation must not select it. */
+    bool needs_full_name;
 };
 
-flag_read_fn flag_text;     /* const char *, borrowed from argv */
-flag_read_fn flag_true;     /* bool */
-flag_read_fn flag_output;   /* bool: "json", not "text" */
-flag_read_fn flag_count;    /* uint64_t */
-flag_read_fn flag_duration; /* uint64_t, ms */
-flag_read_fn flag_size;     /* uint64_t, bytes */
-flag_read_fn flag_when;     /* const char *, borrowed from argv, that when_parse accepts */
-flag_read_fn flag_choice;   /* size_t: the index in `words` */
+flag_read_fn flag_text;   /* Stores a const char * that points into argv. */
+flag_read_fn flag_true;   /* Parses a word such as "true" or "no", and stores a bool. */
+flag_read_fn flag_output; /* Stores a bool, which is true for "json" and false for "text". */
+flag_read_fn flag_count;  /* Parses a whole number, and stores a uint64_t. */
+/* Parses a duration such as "1.5s", and stores a uint64_t of milliseconds. */
+flag_read_fn flag_duration;
+flag_read_fn flag_size; /* Parses a size such as "64MiB", and stores a uint64_t of bytes. */
+/* Checks that the value is a revision, a time or an age (see when_parse), and stores the unparsed
+ * text as a const char * that points into argv. */
+flag_read_fn flag_when;
+flag_read_fn flag_choice; /* Finds the value in flag->words, and stores its index as a size_t. */
 
 enum flags_end { FLAGS_INVALID, FLAGS_READ, FLAGS_HELP, FLAGS_HELP_ALL };
 
-/* Reads the flags of any of `groups` (0: all of the table) after argv[0], the command's name.  The
- * other arguments move to the front of argv, *argc of them.  A flag may have one dash or two, and
- * may be shortened; -- ends the flags.  FLAGS_INVALID with a message in `why`. */
+/* Parses the flags in argv into the struct at `out`.  argv[0] is the subcommand's name.  Only flags
+ * that share a bit with `groups` are accepted; if `groups` is 0, all flags of the table are.  A
+ * flag may have one dash or two, and may be abbreviated.  The word "--" ends the flags.
+ *
+ * The arguments that are not flags move to the front of argv, and *argc becomes their number.
+ * After a mistake, returns FLAGS_INVALID and writes a message to `why`. */
 enum flags_end flags_read(const struct flag *flags, unsigned groups, int *argc, char **argv,
                           void *out, char *why);
-/* The flag that a word means, with or without dashes, and its value after '=', or NULL. */
+/* Returns the flag that `word` names or abbreviates, or NULL if there is no such flag.  Leading
+ * dashes are optional.  Sets *value to the text after the '=' in `word`, or to NULL if `word` has
+ * no '='. */
 const struct flag *flags_find(const struct flag *flags, unsigned groups, const char *word,
                               const char **value);
-bool flag_has_name(const struct flag *flag, struct slice name); /* in full, or its former one */
-/* The name that was probably meant, or NULL. */
+/* Returns true if `name` is the flag's full name or its former name.  Abbreviations do not
+ * match. */
+bool flag_has_name(const struct flag *flag, struct slice name);
+/* Returns the name of the flag that the user probably meant by the unknown flag `name`, or NULL if
+ * there is no good guess. */
 const char *flags_nearest(const struct flag *flags, unsigned groups, const char *name);
-/* `names` are separated by spaces. */
+/* Returns true if `name` is one of the words in `names`, which are separated by spaces. */
 bool flags_list_has(const char *names, const char *name);
 void flags_set_defaults(const struct flag *flags, unsigned groups, void *out);
-/* Prints the help for the flags in `groups`, and includes hidden flags only if `all` is set.
- * Returns the width of the column with the flags' names. */
+/* Prints one line of help for each flag.  Hidden flags are included only if `all` is true.  Returns
+ * the width of the column of names, so that the caller can align further lines. */
 int flags_print(FILE *out, const struct flag *flags, unsigned groups, bool all);
 
 /* ---- whole command lines */
 
+/* The syntax of one subcommand, from which command_read checks the arguments and prints --help. */
 struct usage {
-    const char *arguments; /* after the name: "KEY VALUE", or "" */
+    /* The arguments as the usage line shows them after the subcommand's name, such as "KEY VALUE".
+     * The string is empty if there are none. */
+    const char *arguments;
     const char *summary;
-    const char *exit_status; /* what the exit statuses mean; NULL: omitted */
+    /* The text that explains the exit statuses in --help.  With NULL, --help omits that
+     * paragraph. */
+    const char *exit_status;
     const struct flag *flags;
     unsigned groups;
     int arguments_min, arguments_max;
@@ -88,14 +119,18 @@ struct usage {
 
 enum { COMMAND_CONTINUE = -1 };
 
-/* Reads flags and counts arguments.  COMMAND_CONTINUE, or the exit status after --help or a
- * mistake, which was reported. */
+/* Sets the defaults in `out`, parses the flags, and checks the number of remaining arguments.
+ * Returns COMMAND_CONTINUE if the subcommand should run.  Otherwise the function has printed the
+ * help or an error, and returns the exit status. */
 int command_read(const struct usage *usage, int *argc, char **argv, void *out);
-/* The second half of command_read.  `end` and `why` come from flags_read or an equivalent. */
+/* Does the part of command_read that follows parsing: prints the help or the error, and checks the
+ * number of arguments.  This is for callers that parse the flags themselves.  `end` and `why` are
+ * the result and the message of flags_read. */
 int command_check(const struct usage *usage, const char *name, enum flags_end end, const char *why,
                   int argc, char **argv);
 
-/* Flushes standard output.  A command whose output could not be written did not succeed. */
+/* Flushes standard output, and returns the exit status to use.  That is `status`, except that
+ * COMMAND_OK becomes a failure if the output could not be written. */
 int command_finish(int status);
 
 #endif

@@ -1,4 +1,6 @@
-/* descriptors.h - how the file descriptors of the process are divided, and writing to them. */
+/* descriptors.h - divides the process's limit on file descriptors among client connections, peer
+ * connections and the node's own files.  It also has helpers for the standard descriptors and for
+ * complete writes. */
 #ifndef HOLDFAST_DESCRIPTORS_H
 #define HOLDFAST_DESCRIPTORS_H
 
@@ -7,37 +9,47 @@
 #include <stdint.h>
 
 enum {
-    DESCRIPTORS_OWN = 28,        /* files, the event loop, listeners, name lookups, spares */
-    DESCRIPTORS_HTTP_THREAD = 5, /* its loop, its inbox, its listeners */
+    /* The descriptors that the node keeps for itself: for its files, the main event loop, its
+     * listening sockets, name lookups, and a few spares. */
+    DESCRIPTORS_OWN = 28,
+    /* The descriptors that each HTTP thread needs for its event loop, for being woken by other
+     * threads, and for its listening sockets. */
+    DESCRIPTORS_HTTP_THREAD = 5,
     DESCRIPTORS_CLIENTS_MIN = 8,
-    DESCRIPTORS_NON_MEMBERS = 8, /* on the raft port, in addition to the peers' */
+    /* The raft port always has room for this many connections beyond those of the members, for
+     * example from a node that wants to join. */
+    DESCRIPTORS_NON_MEMBERS = 8,
     DESCRIPTORS_PEERS_MAX = 256,
 };
 
 struct descriptors {
-    uint64_t needed;     /* with fewer the node does not start */
-    uint32_t clients;    /* concurrent client connections */
-    uint32_t from_peers; /* connections to the raft port */
+    uint64_t needed;  /* The lowest limit on descriptors with which the node can start. */
+    uint32_t clients; /* How many client connections may be open at the same time. */
+    /* How many incoming connections the raft port may have at the same time. */
+    uint32_t from_peers;
 };
 
-/* Divides up `limit`.  False if it is too low. */
+/* Divides `limit` descriptors among clients, peers and the node itself.  Clients get at most
+ * `clients_wanted`.  Returns false if `limit` is too low, in which case only out->needed is set. */
 bool descriptors_share(uint64_t limit, uint32_t n_peers, uint32_t http_threads,
                        uint32_t clients_wanted, struct descriptors *out);
 
-/* Raises the limit to its maximum, and returns the new limit. */
+/* Raises the process's soft limit on open files to the hard limit, and returns the new limit. */
 uint64_t descriptors_limit(void);
 
-/* Grows the kernel's descriptor table to n entries now.  Once there are threads, each growth stalls
- * the accepting thread for tens of milliseconds. */
+/* Grows the kernel's descriptor table to `n` entries in advance.  Call this before starting
+ * threads.  In a process with threads, each growth of the table would stall the thread that accepts
+ * a connection for tens of milliseconds. */
 void descriptors_reserve(uint64_t n);
 
-/* Occupies those of the descriptors 0 to 2 that the parent process has left closed.  Otherwise the
- * next file to be opened would become standard error, and the log would be written into that file.
- * Reading and writing them still fails with EBADF. */
+/* Opens a placeholder on each of the descriptors 0 to 2 that the parent process has left closed.
+ * Otherwise the next file to be opened could become standard error, and the log would be written
+ * into that file.  Reading or writing a placeholder fails with EBADF, as for a closed
+ * descriptor. */
 void descriptors_occupy_standard(void);
 
-/* Continues after short writes and signals.  Returns the number of bytes written; if that is less
- * than `size`, errno says why. */
+/* Writes all of `data`, continuing after short writes and signals.  Returns the number of bytes
+ * written.  If that is less than `size`, errno says why. */
 size_t descriptors_write_all(int fd, const void *data, size_t size);
 
 #endif

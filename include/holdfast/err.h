@@ -1,7 +1,9 @@
-/* err.h - expected errors: one code, one name, one sentence, one HTTP status.
+/* err.h - the codes for expected errors, such as a missing key or a full disk.  Each code has a
+ * stable name, a sentence for people, and an HTTP status.
  *
- * A bug is an ASSERT and a machine failure is a panic (panic.h); all the rest is an `enum err`,
- * returned and handled. */
+ * Two kinds of failure have no code, because they end the process (panic.h): a bug fails an ASSERT,
+ * and a failure of the machine calls panic.  Every other failure is returned as an `enum err`,
+ * which the caller must handle. */
 #ifndef HOLDFAST_ERR_H
 #define HOLDFAST_ERR_H
 
@@ -9,7 +11,7 @@
 
 enum err {
     OK = 0,
-    /* a request was wrong */
+    /* The errors in this group mean that the client's request was invalid or could not be met. */
     ERR_BAD_REQUEST,
     ERR_UNAUTHENTICATED,
     ERR_FORBIDDEN,
@@ -23,26 +25,31 @@ enum err {
     ERR_TOO_LARGE,
     ERR_URI_TOO_LONG,
     ERR_UNSUPPORTED_MEDIA_TYPE,
-    /* a membership change was invalid, or is not possible now */
+    /* The errors in this group refuse a change of the cluster's members. */
     ERR_NO_MEMBER,
     ERR_MEMBER_EXISTS,
     ERR_QUORUM_AT_RISK,
     ERR_CHANGE_UNDER_WAY,
-    /* the same for a change to roles or tokens */
+    /* The errors in this group refuse a request about roles or tokens. */
     ERR_NO_ROLE,
     ERR_NO_TOKEN,
     ERR_TOKEN_EXISTS,
-    /* a lease does not exist, or has expired */
+    /* The lease never existed, or has expired or been revoked. */
     ERR_NO_LEASE,
-    ERR_LOCK_HELD,  /* another client has the lock */
-    ERR_KEY_REUSED, /* the idempotency key belongs to another request */
-    ERR_KEYS_FULL,  /* no further idempotency key can be stored */
-    /* the history does not reach back to that revision */
+    ERR_LOCK_HELD,  /* Another client holds the distributed lock that was requested. */
+    ERR_KEY_REUSED, /* The request's idempotency key was already used for a different request. */
+    /* The limit on stored idempotency keys is reached, so a write with a new key is refused. */
+    ERR_KEYS_FULL,
+    /* The requested revision is no longer in the history, because it has been compacted. */
     ERR_COMPACTED,
-    /* during an upgrade */
-    ERR_NOT_FINALIZED,   /* the write needs a higher cluster version */
-    ERR_MEMBER_OUTDATED, /* a member does not support the next version */
-    /* the cluster could not serve it */
+    /* The next two errors occur during a rolling upgrade. */
+    /* The write uses a feature of a cluster version that is not yet in effect. */
+    ERR_NOT_FINALIZED,
+    /* The cluster version cannot be raised, because a member is not known to support the new
+     * one. */
+    ERR_MEMBER_OUTDATED,
+    /* The errors in this group mean that the node or the cluster could not serve a valid
+     * request. */
     ERR_OVERLOADED,
     ERR_NO_LEADER,
     ERR_TOO_STALE,
@@ -53,27 +60,30 @@ enum err {
     ERR_WITNESS,
     ERR_TIMEOUT,
     ERR_INTERNAL,
-    /* storage and start-up; never sent over HTTP */
-    ERR_NOT_FOUND, /* no such record, file or directory */
-    ERR_LOCKED,    /* another process holds the data directory */
-    ERR_FOREIGN,   /* the directory is another node's, another cluster's or not ours at all */
-    ERR_CORRUPT,   /* a checksum or a format does not match */
-    ERR_IO,        /* the operating system refused */
+    /* The remaining errors come from the storage and from start-up.  Clients never see them. */
+    ERR_NOT_FOUND, /* A stored record, a file or a directory does not exist. */
+    ERR_LOCKED,    /* Another process has locked the data directory. */
+    /* The data directory belongs to another node, another cluster, or another program. */
+    ERR_FOREIGN,
+    ERR_CORRUPT, /* Bytes do not match their checksum, or do not have the expected format. */
+    ERR_IO,      /* A system call, such as a read or a write, failed. */
     ERR_COUNT
 };
 
 #define MUST_CHECK __attribute__((warn_unused_result))
 
-/* The stable code string, as in the REST API: "key_not_found".  Never NULL. */
+/* Returns the stable name that the REST API uses for the error, such as "key_not_found".  The
+ * result is never NULL. */
 const char *err_name(enum err err);
 
-/* One readable sentence, without a full stop.  Never NULL. */
+/* Returns a sentence that describes the error to people, without a full stop.  The result is never
+ * NULL. */
 const char *err_text(enum err err);
 
-/* Its HTTP status; 500 for internal codes. */
+/* Returns the HTTP status for the error.  Errors that are not meant for clients get 500. */
 int err_http_status(enum err err);
 
-/* True if the same request may succeed a little later. */
+/* Returns true if the error is temporary, so that the same request may succeed a little later. */
 bool err_retryable(enum err err);
 
 #endif

@@ -1,26 +1,31 @@
-/* file_user.h - lets root access files with the rights of another user.
+/* file_user.h - lets a process that runs as root access files with the rights of another user, such
+ * as the owner of the data directory.
  *
- * The kernel then checks each link that the user may have planted, and new files belong to the
- * user.  The process stays root otherwise: it can bind any port, and the user cannot trace it. */
+ * New files then belong to that user.  And if the user has planted a symbolic link, the kernel
+ * follows it only to files that the user could access anyway.  In all other respects the process
+ * stays root: it can bind any port, and the user cannot attach a debugger to it. */
 #ifndef HOLDFAST_FILE_USER_H
 #define HOLDFAST_FILE_USER_H
 
 #include <stdbool.h>
 #include <sys/stat.h>
 
-/* Whether this thread may write to any file. */
+/* Returns true if this thread runs as root and may still bypass file permissions. */
 bool file_user_is_root(void);
-/* For this thread and those that it starts.  If the user cannot reach `path`, root keeps its right
- * to search and read.  False: the process may not change its user. */
+/* Makes this thread, and the threads that it starts later, access files as `user` and `group`.  If
+ * that user lacks the permission to reach `path`, the thread keeps root's right to read all files
+ * and search all directories.  Returns false if the process may not change its user. */
 bool file_user_set(uid_t user, gid_t group, const char *path);
-/* The group of new files. */
+/* Returns the group that will own the files that this thread creates. */
 gid_t file_user_group(void);
 
-/* Around this thread's access to a file that the operator has named: a key, a backup.  Both keep
- * errno, may be nested, and do nothing without file_user_set. */
+/* file_user_suspend gives this thread root's rights again, until it calls file_user_resume.  Use
+ * the pair around the access to a file that the operator has named, such as a key or a backup,
+ * because the other user may not be allowed to open it.  Pairs may be nested.  Both functions
+ * preserve errno, and have no effect unless file_user_set was called. */
 void file_user_suspend(void);
 void file_user_resume(void);
-/* stat(2) of such a file. */
+/* Calls stat(2) between file_user_suspend and file_user_resume, that is, with root's rights. */
 int file_user_stat(const char *path, struct stat *out);
 
 #endif

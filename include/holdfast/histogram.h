@@ -1,17 +1,21 @@
-/* histogram.h - the distribution of values, such as times in microseconds or sizes of batches:
- * counts in buckets that grow with the value, so that a quantile is never off by more than a
- * sixteenth.
+/* histogram.h - records the distribution of values, such as latencies in microseconds or sizes of
+ * batches.
  *
- * All numbers only grow.  Costs a few nanoseconds a value and no memory beyond the struct; one
- * thread at a time. */
+ * The values are counted in buckets.  Larger values have wider buckets, so that a reported quantile
+ * is never off by more than a sixteenth of its value.  Adding a value takes a few nanoseconds and
+ * allocates nothing.  The counts are never reset.  A histogram is not thread-safe. */
 #ifndef HOLDFAST_HISTOGRAM_H
 #define HOLDFAST_HISTOGRAM_H
 
 #include <stdint.h>
 
 enum {
-    HISTOGRAM_STEPS = 16,     /* buckets for each doubling; below 16 each value has its own */
-    HISTOGRAM_DOUBLINGS = 32, /* values above 2^35 are clamped */
+    /* Each range from a power of two to the next is divided into this many buckets.  Values below
+     * 16 have one bucket each. */
+    HISTOGRAM_STEPS = 16,
+    /* This many ranges have buckets, starting with 16 to 31.  Values of 2^36 and more are counted
+     * in the last bucket. */
+    HISTOGRAM_DOUBLINGS = 32,
     HISTOGRAM_BUCKETS = HISTOGRAM_STEPS * (HISTOGRAM_DOUBLINGS + 1),
 };
 
@@ -21,14 +25,16 @@ struct histogram {
 };
 
 void histogram_add(struct histogram *histogram, uint64_t value);
-/* Merges `from` into this histogram. */
+/* Adds all values that were recorded in `from` to `histogram`.  `from` is unchanged. */
 void histogram_merge(struct histogram *histogram, const struct histogram *from);
 
-/* The least bound that at least `per_mille` thousandths of the values do not exceed; 0 if
- * there are none. */
+/* Returns a quantile of the recorded values: `per_mille` is 500 for the median, and 990 for the
+ * 99th percentile.  The result is rounded up to the end of its bucket, but never exceeds the
+ * largest recorded value.  Returns 0 if the histogram is empty. */
 uint64_t histogram_quantile(const struct histogram *histogram, unsigned per_mille);
 
-/* The number of values up to `value`.  May miss values within a sixteenth of `value`. */
+/* Returns how many recorded values are at most `value`.  Only whole buckets are counted, so the
+ * result may miss values that are less than a sixteenth below `value`. */
 uint64_t histogram_count_up_to(const struct histogram *histogram, uint64_t value);
 
 #endif

@@ -1,8 +1,11 @@
 /* job_queue.h - passes jobs from any thread to one receiving thread, in order.
  *
- * The receiver takes all queued jobs at once, so the mutex is held only to move list pointers.  A
- * job is either a struct of the sender's, which also limits their number, or a record: a copy of
- * some bytes, which is dropped if the queue is full. */
+ * The receiver takes all queued jobs at once, so the mutex is held only to move list pointers.
+ *
+ * A queue carries one of two kinds of job.  The first kind is a struct that the sender has
+ * allocated.  The queue accepts any number of these, so the sender must limit them.  The second
+ * kind is a "record": a copy of some bytes, such as a log line, that the queue allocates itself.  A
+ * record is dropped if the queue is full. */
 #ifndef HOLDFAST_JOB_QUEUE_H
 #define HOLDFAST_JOB_QUEUE_H
 
@@ -11,15 +14,17 @@
 #include <bsd/sys/queue.h>
 #include <pthread.h>
 
-/* The first member of every job. */
+/* Every job must have this struct as its first member, so that a pointer to the link is also a
+ * pointer to the job. */
 struct job_link {
     STAILQ_ENTRY(job_link) next;
 };
 STAILQ_HEAD(job_list, job_link);
 
-/* Removes and returns the oldest job; NULL if the list is empty. */
+/* Removes and returns the oldest job of the list.  Returns NULL if the list is empty. */
 void *job_list_pop(struct job_list *list);
 
+/* A job that holds a copy of the bytes that were passed to job_queue_add_record. */
 struct job_record {
     struct job_link link;
     size_t size;
@@ -30,39 +35,58 @@ struct job_queue {
     pthread_mutex_t mutex;
     pthread_cond_t changed;
     struct job_list jobs;
-    /* These change under the mutex, and may be read without it. */
-    atomic_uint raised;         /* QUEUE_WOKEN, QUEUE_CLOSED */
-    atomic_size_t record_bytes; /* of records that have not been released */
+    /* `raised` and `record_bytes` change only under the mutex, but any thread may read them without
+     * taking the mutex. */
+    /* The events that job_queue_raise has set: QUEUE_WOKEN, QUEUE_CLOSED, both or neither. */
+    atomic_uint raised;
+    /* The total size of all records that have been added and not yet released.  This includes
+     * records that the receiver has already taken from the queue. */
+    atomic_size_t record_bytes;
 };
 
+/* The conditions that a thread can wait for with job_queue_wait. */
 enum queue_event {
-    QUEUE_JOBS = 1 << 0,    /* jobs are queued */
-    QUEUE_DRAINED = 1 << 1, /* all records have been released */
-    QUEUE_WOKEN = 1 << 2,   /* stays raised until a wait returns it */
-    QUEUE_CLOSED = 1 << 3,  /* stays raised: the receiver must finish its jobs and exit */
+    QUEUE_JOBS = 1 << 0,    /* At least one job is in the queue. */
+    QUEUE_DRAINED = 1 << 1, /* All records that were added have been processed and released. */
+    /* Another thread has asked for the receiver's attention.  The event stays set until
+     * job_queue_wait has returned it once. */
+    QUEUE_WOKEN = 1 << 2,
+    /* The receiver must finish the remaining jobs and exit.  This event is never cleared. */
+    QUEUE_CLOSED = 1 << 3,
 };
 #define QUEUE_FOREVER UINT64_MAX
 
 void job_queue_init(struct job_queue *queue);
-void job_queue_fini(struct job_queue *queue); /* frees no jobs */
+/* Destroys the queue.  Jobs that are still in the queue are not freed. */
+void job_queue_fini(struct job_queue *queue);
 
-/* Both return true if the queue was empty and now has jobs. */
+/* job_queue_add appends one job, and job_queue_add_all moves a whole list into the queue.  Both
+ * return true if the queue was empty before and now has jobs. */
 bool job_queue_add(struct job_queue *queue, struct job_link *job);
 bool job_queue_add_all(struct job_queue *queue, struct job_list *jobs);
+/* Sets the event QUEUE_WOKEN or QUEUE_CLOSED, and wakes the threads that wait for it. */
 void job_queue_raise(struct job_queue *queue, enum queue_event event);
 
-/* Waits for any of `events`, and returns those that hold, or 0 after the timeout.  Under the same
- * lock it appends all queued jobs to `taken`, unless that is NULL. */
+/* Waits until at least one of `events` is set, and returns the subset of `events` that is set.
+ * Returns 0 if `timeout_us` passes first.  Unless `taken` is NULL, the function also moves all
+ * queued jobs to the end of `taken`, before it unlocks the mutex. */
 unsigned job_queue_wait(struct job_queue *queue, unsigned events, uint64_t timeout_us,
                         struct job_list *taken);
-void job_queue_take(struct job_queue *queue, struct job_list *taken); /* without waiting */
-/* The next job of `taken`, which is refilled from the queue.  NULL: closed, and no job is left. */
+/* Moves all queued jobs to the end of `taken`, without waiting for any. */
+void job_queue_take(struct job_queue *queue, struct job_list *taken);
+/* Removes and returns the next job of `taken`, the receiver's own list.  If that list is empty, the
+ * function first waits for jobs and moves them from the queue to the list.  Returns NULL once the
+ * queue is closed and no job is left. */
 void *job_queue_next(struct job_queue *queue, struct job_list *taken);
 
-/* Returns record_bytes with the new record, or 0 if that exceeds `bytes_max` or the memory. */
+/* Queues a copy of `bytes`, and returns the total size of all unreleased records, including the new
+ * one.  If that total would exceed `bytes_max`, or memory is exhausted, nothing is queued and the
+ * result is 0. */
 size_t job_queue_add_record(struct job_queue *queue, struct slice bytes, size_t bytes_max);
+/* Frees a record that the receiver has processed, which makes room for new records. */
 void job_queue_release(struct job_queue *queue, struct job_record *record);
-/* Moves the bytes of the records in `taken` to `all`, a new blob of record_bytes. */
+/* Concatenates the bytes of all records in `taken` into `all`, and releases the records.  The
+ * caller must have allocated `all` with a size of at least queue->record_bytes. */
 void job_queue_join(struct job_queue *queue, struct job_list *taken, struct blob *all);
 
 #endif

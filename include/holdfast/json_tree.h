@@ -1,5 +1,8 @@
-/* json_tree.h - reads the members of what cJSON has parsed.  `object` may be NULL, or no object.
- * libholdfast uses this too, so all is inline. */
+/* json_tree.h - short accessors for the members of a JSON object that cJSON has parsed.
+ *
+ * If `object` is NULL or is not a JSON object, the accessors treat each member as missing, so calls
+ * can be nested without checks.  All functions are inline, because the client library libholdfast
+ * uses them too and does not link src/base. */
 #ifndef HOLDFAST_JSON_TREE_H
 #define HOLDFAST_JSON_TREE_H
 
@@ -12,13 +15,13 @@ static inline cJSON *tree_get(const cJSON *object, const char *name)
     return cJSON_GetObjectItemCaseSensitive(object, name);
 }
 
-/* NULL unless it is a string. */
+/* Returns the value of the member `name`, or NULL if the member is missing or not a string. */
 static inline char *tree_text(const cJSON *object, const char *name)
 {
     return cJSON_GetStringValue(tree_get(object, name));
 }
 
-/* Adds the member, or replaces it. */
+/* Sets the member `name` to a copy of `text`, replacing any existing member of that name. */
 static inline void tree_set_text(cJSON *object, const char *name, const char *text)
 {
     cJSON_DeleteItemFromObjectCaseSensitive(object, name);
@@ -30,7 +33,8 @@ static inline bool tree_is_true(const cJSON *object, const char *name)
     return cJSON_IsTrue(tree_get(object, name));
 }
 
-/* `fallback` unless it is a number from 0 to 10^18. */
+/* Returns the value of the member `name`.  Returns `fallback` if the member is missing, is not a
+ * number, is negative, or is 10^18 or more. */
 static inline uint64_t tree_number(const cJSON *object, const char *name, uint64_t fallback)
 {
     double number = cJSON_GetNumberValue(tree_get(object, name));

@@ -1,7 +1,9 @@
-/* lock_key.h - as in etcd, a candidate for a lock has the key NAME/LEASE.
+/* lock_key.h - builds and parses the keys of distributed locks.
  *
- * Its client binds the key to that lease, but a later put may bind it to another, or to none.  So
- * the owner is the lease in the key's name, not the lease that the key is bound to. */
+ * As in etcd, each client that holds or waits for the lock NAME creates the key NAME/LEASE, where
+ * LEASE is the id of its lease in hexadecimal.  The client also attaches the key to that lease.
+ * But a later put can attach the key to another lease, or to none.  So the lease in the key's name
+ * identifies the owner, not the lease that the key is attached to. */
 #ifndef HOLDFAST_LOCK_KEY_H
 #define HOLDFAST_LOCK_KEY_H
 
@@ -9,11 +11,13 @@
 
 enum { LOCK_KEY_SUFFIX_MAX = sizeof "/-0123456789abcdef" - 1 };
 
-size_t lock_key_suffix(uint64_t lease, char out[LOCK_KEY_SUFFIX_MAX + 1]); /* "/LEASE" */
-/* The lease that a key names; 0: it does not have the form NAME/LEASE. */
+/* Writes "/" and the lease id in hexadecimal to `out`, and returns the length of that text. */
+size_t lock_key_suffix(uint64_t lease, char out[LOCK_KEY_SUFFIX_MAX + 1]);
+/* Returns the lease id at the end of `key`, or 0 if the key does not have the form NAME/LEASE. */
 uint64_t lock_key_lease(struct slice key);
-/* Whether the name alone proves that the key is that lease's.  Generated ids are long, but a client
- * may choose the id 1, and users/1 is ordinary data unless it is bound to that lease. */
+/* Returns true if `key` ends in a lease id so long (more than 32 bits) that the key must be a lock
+ * key.  The ids that the server generates are that long.  But a client may choose the id 1, and a
+ * key such as "users/1" is ordinary data unless it is attached to lease 1. */
 bool lock_key_is_unambiguous(struct slice key);
 
 #endif

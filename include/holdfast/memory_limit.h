@@ -1,8 +1,7 @@
-/* memory_limit.h - how much memory and address space the process may use, and the budgets that
- * follow from it.
+/* memory_limit.h - finds out how much memory the process may use, and scales buffers to fit.
  *
- * The sizes of all large buffers and queues are chosen for MEMORY_AMPLE.  With less memory they
- * shrink in proportion. */
+ * The maximum sizes of all large buffers and queues are chosen for a process with MEMORY_AMPLE
+ * bytes.  With less memory, memory_budget shrinks each of them in proportion. */
 #ifndef HOLDFAST_MEMORY_LIMIT_H
 #define HOLDFAST_MEMORY_LIMIT_H
 
@@ -10,25 +9,31 @@
 
 enum {
     MEMORY_AMPLE = 1024 * 1024 * 1024,
-    MEMORY_MIN = 64 * 1024 * 1024,      /* budgets do not shrink any further */
-    MEMORY_PER_CONNECTION = 256 * 1024, /* for the default number of connections */
+    /* A lower detected limit is treated as this one, so that buffers do not shrink any further. */
+    MEMORY_MIN = 64 * 1024 * 1024,
+    /* By default, a node accepts at most one client connection for each this many bytes of its
+     * memory limit. */
+    MEMORY_PER_CONNECTION = 256 * 1024,
 };
 
-/* `ulimit -v` in bytes; UINT64_MAX: unlimited. */
+/* Returns the limit on address space (`ulimit -v`) in bytes, or UINT64_MAX if there is none. */
 uint64_t memory_address_space(void);
 
-/* The smallest of: the machine's memory, the cgroup's limit, `ulimit -d`, and a quarter of
- * `ulimit -v`, which mapped files need too.  At least MEMORY_MIN. */
+/* Returns how many bytes of memory the process may use, but at least MEMORY_MIN.  This is the
+ * smallest of the machine's memory, the cgroup's limit, `ulimit -d`, and a quarter of `ulimit -v`.
+ * The rest of the address space is left for mapped files. */
 uint64_t memory_detect(void);
 
-/* Before any thread is started.  Without this call, there is no limit. */
+/* Sets the limit that memory_limit returns and memory_budget uses, and tunes malloc for it.  Call
+ * this before any thread is started.  Without this call, memory counts as unlimited. */
 void memory_set_limit(uint64_t bytes);
 uint64_t memory_limit(void);
 
-/* Returns freed memory to the system.  Any thread may call it. */
+/* Asks malloc to give its free memory back to the kernel.  Any thread may call this. */
 void memory_trim(void);
 
-/* The size, in this process, of a budget that has `ample_bytes` if memory is ample. */
+/* Scales the maximum size of a buffer or queue to this process's memory limit.  Returns
+ * `ample_bytes` if the limit is at least MEMORY_AMPLE, and proportionally less otherwise. */
 uint64_t memory_budget(uint64_t ample_bytes);
 
 #endif

@@ -1,5 +1,6 @@
-/* overload.h - records that a limit of this process has turned a client away, for the log, /status,
- * the metrics and doctor.  Thread-safe. */
+/* overload.h - counts how often each limit of this process has turned a client away.  The counts
+ * appear in the log, in /status, in the metrics and in `holdfast doctor`, so that an operator knows
+ * which limit to raise.  All functions are thread-safe. */
 #ifndef HOLDFAST_OVERLOAD_H
 #define HOLDFAST_OVERLOAD_H
 
@@ -20,14 +21,14 @@ enum overload {
     OVERLOADS
 };
 
-/* Counts a refused request, or a connection or stream that was ended.  Logs each limit at most once
- * a minute. */
+/* Records that `limit` caused a request to be refused, or a connection or stream to be closed.
+ * Also logs a warning, at most once a minute for each limit. */
 void overload_record(enum overload limit);
 
 struct overload_report {
     const char *name, *what, *advice;
     uint64_t count;
-    bool is_recent; /* the last one was within ten minutes */
+    bool is_recent; /* True if the limit has turned a client away in the last ten minutes. */
 };
 struct overload_report overload_report(enum overload limit);
 

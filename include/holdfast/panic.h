@@ -1,44 +1,53 @@
-/* panic.h - deliberate termination of the process.
+/* panic.h - ends the process on purpose, when it cannot safely continue.
  *
- * ASSERT is for what only a programmer's error can break; it is always compiled in.  panic() is for
- * machine failures (a commit failed, a record is corrupt).  Input from a network, a disk or a user
- * never reaches ASSERT. Any thread may call either; neither returns. */
+ * Use ASSERT for conditions that only a bug can break.  It is compiled into every build.  Never
+ * assert anything about input from the network, a disk or a user.  Use panic() for failures of the
+ * machine, such as a failed commit or a corrupt record.  Any thread may use either. */
 #ifndef HOLDFAST_PANIC_H
 #define HOLDFAST_PANIC_H
 
 #include <stdbool.h>
 
-/* The server's exit statuses; documented in holdfast-server(8).  Numbers as in sysexits.h. */
+/* The server's exit statuses, which are documented in holdfast-server(8).  The numbers from 65 on
+ * follow sysexits.h. */
 enum exit_status {
     EXIT_STATUS_OK = 0,
-    EXIT_STATUS_USAGE = 2,    /* flags, configuration, a directory that is not ours */
-    EXIT_STATUS_CORRUPT = 65, /* a stored record does not match its checksum */
-    EXIT_STATUS_BUG = 70,     /* an assertion failed */
-    EXIT_STATUS_IO = 74,      /* a disk refused a write or a read */
-    EXIT_STATUS_NOT_YET = 75, /* an address or a disk was not ready; a later start may succeed */
-    EXIT_STATUS_REFUSED = 77, /* the cluster refuses this node's identity */
+    /* A flag or the configuration is invalid, or the data directory is not this node's. */
+    EXIT_STATUS_USAGE = 2,
+    /* Stored data is damaged: for example, a record does not match its checksum. */
+    EXIT_STATUS_CORRUPT = 65,
+    EXIT_STATUS_BUG = 70, /* An assertion failed. */
+    EXIT_STATUS_IO = 74,  /* A read or a write on the disk failed, or memory ran out. */
+    /* A network address or a disk was not ready, so a later start may succeed. */
+    EXIT_STATUS_NOT_YET = 75,
+    /* The other members refuse to accept this node as a member of their cluster. */
+    EXIT_STATUS_REFUSED = 77,
 };
 
-/* Ends a message about damage.  The right commands depend on the other copies of the data, so the
- * server and doctor add them (src/server/directory_advice.c). */
+/* The end of every message about damaged files.  It names no command, because the right repair
+ * depends on which other copies of the data exist.  The server and `holdfast doctor` add the
+ * commands (src/server/directory_advice.c). */
 #define DAMAGE_ADVICE "keep these files, and see DAMAGED DATA in holdfast-server(8)"
 
-/* Prints the location and the condition, then exits with EXIT_STATUS_BUG (by abort() in builds that
- * want a core).  The only symbol besides mem* that src/raft may leave undefined. */
+/* Logs the location and the condition of a failed ASSERT, and exits with EXIT_STATUS_BUG.  A build
+ * with HOLDFAST_ABORT_ON_BUG calls abort() instead, to get a core dump.  Apart from memcpy and its
+ * relatives, this is the only outside function that src/raft may call. */
 _Noreturn void assert_failed(const char *file, int line, const char *what);
 
-/* Logs the message at level error and exits with `status` immediately: no atexit handler runs,
- * nothing more is written or sent. */
+/* Logs the message as an error, and exits with `status` immediately.  No atexit handler runs, so no
+ * more data is written or sent. */
 _Noreturn void panic(enum exit_status status, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-/* `hook` runs in panic and assert_failed, after the message, on the failing thread. */
+/* Sets a function that panic and assert_failed call before they exit.  `hook` runs on the failing
+ * thread, after the message has been logged. */
 void panic_set_hook(void (*hook)(enum exit_status status));
 
 #define ASSERT(condition) \
     ((condition) ? (void)0 : assert_failed(__FILE__, __LINE__, #condition))
 
-/* Panics unless a library call that fails only for lack of memory has succeeded. */
+/* Panics with "out of memory" unless `succeeded` is true.  Use this to check library calls that can
+ * fail only for lack of memory. */
 static inline void require_memory(bool succeeded)
 {
     if (!succeeded)

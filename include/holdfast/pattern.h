@@ -1,5 +1,7 @@
-/* pattern.h - patterns that select keys.  `*` stands for any bytes but `/`, `**` for any bytes, and
- * a backslash quotes the next byte.  A pattern must match the whole key. */
+/* pattern.h - glob patterns that select keys.
+ *
+ * `*` matches any sequence of bytes that has no `/`, and `**` matches any sequence of bytes.  A
+ * backslash makes the next byte literal.  A pattern must match the whole key. */
 #ifndef HOLDFAST_PATTERN_H
 #define HOLDFAST_PATTERN_H
 
@@ -11,21 +13,31 @@ enum {
     PATTERN_BOUNDS_SIZE = 2 * PATTERN_SIZE_MAX + 1,
 };
 
-/* Sets of states, of `words` words each.  In state N, the first N literal bytes have matched. */
+/* A pattern that is compiled into a nondeterministic automaton.  State N means that the pattern's
+ * first N literal bytes have matched, so `last_state` means that the whole pattern has.  A set of
+ * states is a bitmap of `words` 64-bit words. */
 struct pattern {
     size_t words, last_state;
-    uint64_t stays[2][PATTERN_WORDS_MAX];     /* at a star: [0] for most bytes, [1] for `/` */
-    uint64_t enters[256 * PATTERN_WORDS_MAX]; /* for each byte, the states that it leads to */
+    /* The states that are followed by a star, and so remain active when a byte of the key is read.
+     * stays[1] applies if that byte is `/`, and has only the states before a `**`.  stays[0]
+     * applies to all other bytes. */
+    uint64_t stays[2][PATTERN_WORDS_MAX];
+    /* One set of states for each byte value.  Bit N is set if the byte is the pattern's Nth
+     * literal, and so leads from state N - 1 to state N. */
+    uint64_t enters[256 * PATTERN_WORDS_MAX];
 };
 
-/* 1 to PATTERN_SIZE_MAX bytes, and no backslash lacks its byte.  The other functions need that. */
+/* Returns true if the pattern has 1 to PATTERN_SIZE_MAX bytes, and does not end in an unpaired
+ * backslash.  The other functions accept only valid patterns. */
 bool pattern_is_valid(struct slice text);
-/* Narrows a range (size 0: no bound) to the keys with the pattern's literal beginning.  The bounds
- * may then borrow `buf`. */
+/* Narrows the key range [*lower, *upper) to the keys that begin with the pattern's literal prefix,
+ * the part before the first star.  No other key can match.  An empty bound means that the range is
+ * unbounded on that side.  The new bounds may point into `buf`. */
 void pattern_narrow(struct slice text, unsigned char buf[PATTERN_BOUNDS_SIZE], struct slice *lower,
                     struct slice *upper);
 void pattern_compile(struct pattern *pattern, struct slice text);
-/* Adds its cost to *steps: at most `words` for each byte of the key. */
+/* Returns true if the pattern matches the whole key.  Adds the cost of the match to *steps, so that
+ * the caller can limit its work.  The cost is at most pattern->words for each byte of the key. */
 bool pattern_matches(const struct pattern *pattern, struct slice key, uint64_t *steps);
 
 #endif

@@ -1,32 +1,45 @@
-/* progress.h - how far a long task has come, and the time that remains. */
+/* progress.h - reports how far a long task, such as a restore, has come, and estimates the time
+ * that remains. */
 #ifndef HOLDFAST_PROGRESS_H
 #define HOLDFAST_PROGRESS_H
 
 #include <stdint.h>
 
-#define PROGRESS_BYTES ((const char *)0) /* as a unit */
+/* Pass this as the `unit` of a task that counts bytes.  The amounts are then shown as "1.5 GiB". */
+#define PROGRESS_BYTES ((const char *)0)
 
 struct task_progress {
-    const char *unit;           /* such as "key" */
-    uint64_t done, total;       /* total 0: not known */
-    uint64_t timed, elapsed_ms; /* the rate; a resumed task has timed less than it has done */
+    /* What the task counts, as a singular noun such as "key", or PROGRESS_BYTES. */
+    const char *unit;
+    /* The units that are finished, and all units.  `total` is 0 if it is not known. */
+    uint64_t done, total;
+    /* The task has finished `timed` units in `elapsed_ms`, which gives its rate.  `timed` is less
+     * than `done` if the task was resumed, because the earlier work was not timed. */
+    uint64_t timed, elapsed_ms;
 };
 
-/* At the average rate so far.  UINT64_MAX: not known. */
+/* Estimates the remaining time from the average rate so far.  Returns UINT64_MAX if no estimate is
+ * possible. */
 uint64_t progress_remaining_ms(const struct task_progress *progress);
 
-/* "restoring: 1.5 GiB of 6.0 GiB (25 %), 1m12s left" */
+/* progress_text writes a line such as "restoring: 1.5 GiB of 6.0 GiB (25 %), 1m12s left", where
+ * `what` is "restoring". */
 enum { PROGRESS_TEXT_MAX = 400 };
 void progress_text(const char *what, const struct task_progress *progress,
                    char out[PROGRESS_TEXT_MAX]);
 
-/* ---- a line that is updated in place, if standard error is a terminal.  Not thread-safe. */
+/* ---- The progress line on the terminal
+ *
+ * These functions overwrite one line on standard error.  They print nothing unless standard error
+ * is a terminal.  They are not thread-safe. */
 
 enum { PROGRESS_LINE_EVERY_MS = 200 };
 
-/* Cheap enough for each row.  The rate is measured from the first call after a clear. */
+/* Updates the progress line, at most every PROGRESS_LINE_EVERY_MS, so a loop may call this for each
+ * item.  The rate is measured from the first call, and again after each progress_line_clear. */
 void progress_line_show(const char *what, uint64_t done, uint64_t total, const char *unit);
 void progress_line_print(const char *text);
-void progress_line_clear(void); /* must be called before any other output */
+/* Erases the progress line.  Call this before printing anything else. */
+void progress_line_clear(void);
 
 #endif

@@ -1,5 +1,5 @@
-/* secret_file.h - files with keys and tokens, which only their owner may read; and atomic file
- * writes. */
+/* secret_file.h - reads files that hold secrets, such as keys and tokens, and checks that other
+ * users have no access to them.  It also writes small files atomically. */
 #ifndef HOLDFAST_SECRET_FILE_H
 #define HOLDFAST_SECRET_FILE_H
 
@@ -7,28 +7,35 @@
 #include <stddef.h>
 #include <stdio.h>
 
-/* Reads a whole file of at most `max` bytes and appends a NUL; `out` holds max + 1 bytes.  False
- * with a message in `why` (WHY_MAX bytes), also for a file that others may read. */
+/* Reads a whole file of at most `max` bytes into `out`, and appends a NUL, so `out` must hold max +
+ * 1 bytes.  Fails if the file is larger, cannot be read, or is accessible to other users.  On
+ * failure, returns false and writes a message to `why`, a buffer of WHY_MAX bytes. */
 bool secret_file_read(const char *path, size_t max, char *out, size_t *size, char *why);
-/* A lenient version for nodes: removes other users' access to the file, and only warns if the group
- * may read it.  Still refuses a file that others may write. */
+/* Like secret_file_read, but more lenient, so that a wrong file mode does not keep a node from
+ * starting.  If all users may read the file, the function removes that access.  If only the file's
+ * group may read it, the function logs a warning.  A file that others may write is still
+ * refused. */
 bool secret_file_protect_and_read(const char *path, size_t max, char *out, size_t *size, char *why);
 
-/* True if `path` is a regular file, or nothing.  No command replaces anything else: a device such
- * as /dev/null would be lost to the whole machine, and the target of a symbolic link would keep its
- * old contents.  False with a message in `why` (WHY_MAX bytes). */
+/* Returns true if `path` is a regular file or does not exist.  Otherwise returns false and writes a
+ * message to `why`, a buffer of WHY_MAX bytes.
+ *
+ * No command may replace any other kind of file.  Replacing a device such as /dev/null would break
+ * the whole machine.  Replacing a symbolic link would leave the old contents in its target. */
 bool file_is_replaceable(const char *path, char *why);
 
-/* Writes a file atomically: it is synced before it gets its name.  `mode` ignores the umask.  An
- * existing regular file is replaced if `replace`, else left alone: false, with a message in `why`
- * (WHY_MAX bytes). */
+/* Writes a file atomically: the data goes to a temporary file, which is synced and then gets the
+ * name `path`.  The file gets exactly the permissions in `mode`, regardless of the umask.  If
+ * `path` exists, the call fails unless `replace` is true and `path` is a regular file.  On failure,
+ * returns false and writes a message to `why`, a buffer of WHY_MAX bytes. */
 bool file_write_whole(const char *path, const void *data, size_t size, unsigned mode, bool replace,
                       char *why);
-/* Flushes the directory that the file is in.  0 or errno. */
+/* Syncs the directory that contains `path`, so that the file's name survives a crash.  Returns 0 or
+ * an errno value. */
 int file_sync_directory(const char *path);
 
-/* Call before printing a secret: if the output is redirected to a file, makes it readable only by
- * its owner. */
+/* Call this before printing a secret to `out`.  If `out` is redirected to a regular file, the
+ * function makes that file accessible only to its owner. */
 void secret_output(FILE *out);
 
 #endif

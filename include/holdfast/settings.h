@@ -1,15 +1,18 @@
-/* settings.h - files of settings: `name = value`, a line each; # begins a comment. */
+/* settings.h - reads configuration files.  Each line has the form `name = value`, and # begins a
+ * comment. */
 #ifndef HOLDFAST_SETTINGS_H
 #define HOLDFAST_SETTINGS_H
 
 #include <stdbool.h>
 
-/* Receives one setting; the strings are valid during the call.  False with a message in `why`. */
+/* The callback that receives each setting of a file.  `where` is "path:line", for use in messages.
+ * The strings are valid only during the call.  To reject the setting, the callback writes a message
+ * to `why` and returns false. */
 typedef bool settings_set_fn(void *arg, const char *where, const char *name, const char *value,
                              char *why);
 
-/* Reads the file at `path`; `where` is "path:line".  False, at the first mistake, with a message
- * in `why` (WHY_MAX bytes). */
+/* Reads the file at `path`, and calls `set` for each setting.  At the first error, returns false
+ * with a message in `why`, a buffer of WHY_MAX bytes. */
 bool settings_read(const char *path, settings_set_fn *set, void *arg, char *why);
 
 #endif

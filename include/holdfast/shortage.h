@@ -1,25 +1,30 @@
-/* shortage.h - what has run out when a file cannot be created or grow.
+/* shortage.h - finds out which resource has run out when a file cannot be created or cannot grow.
  *
- * "No space left on device" also stands for a lack of inodes, and a quota or a limit can refuse a
- * file on an empty disk.  Each needs another remedy. */
+ * "No space left on device" can also mean that the file system has no inodes left.  And a quota or
+ * a limit on file size can refuse a write on an empty disk.  Each cause has its own remedy, so
+ * messages should name the right one. */
 #ifndef HOLDFAST_SHORTAGE_H
 #define HOLDFAST_SHORTAGE_H
 
 enum shortage {
-    SHORTAGE_BLOCKS, /* the disk is full; also the value if nothing is short */
+    /* The disk is full.  shortage_of also returns this value for errors that are not about
+     * space. */
+    SHORTAGE_BLOCKS,
     SHORTAGE_INODES,
     SHORTAGE_DISK_QUOTA,
     SHORTAGE_FILE_SIZE,
-    SHORTAGE_MAP, /* LMDB's */
+    SHORTAGE_MAP, /* The data has reached the size of LMDB's memory map. */
 };
 
-/* The cause of the errno `code`.  `path` need not exist, and is NULL if no file was to be created.
- * Must be called before files are removed, because that frees inodes. */
+/* Returns the shortage that caused the errno value `code`.  `path` is the file that could not be
+ * created, or NULL if the failed call was not creating a file.  Call this before removing any
+ * files, because removing them frees inodes and so hides that cause. */
 enum shortage shortage_of(int code, const char *path);
 const char *shortage_cause(enum shortage shortage);
 const char *shortage_advice(enum shortage shortage);
 
-/* strerror for a failure to create or write `path`. */
+/* Like strerror(code), for a failure to create or write `path`.  If the cause is a lack of inodes,
+ * a quota or a limit on file size, the text says so. */
 const char *shortage_strerror(int code, const char *path);
 
 #endif

@@ -1,25 +1,31 @@
-/* tcp.h - the options of every TCP connection: of the server, between nodes, and of the clients.
+/* tcp.h - sets the same socket options on every TCP connection: in the server, between nodes, and
+ * in the clients.
  *
- * The kernel probes an idle connection, so a firewall does not forget it, and a partner that has
- * vanished is noticed: the socket then fails with ETIMEDOUT.  The partner's kernel answers the
- * probes, so a program that is slow or stopped keeps its connections.  An option that the system
- * lacks is skipped. */
+ * The kernel sends keepalive probes on an idle connection.  The probes keep firewalls from dropping
+ * the connection.  If the remote machine has vanished, they go unanswered, and the socket fails
+ * with ETIMEDOUT.  The remote kernel answers the probes itself, so a program that is merely slow or
+ * stopped keeps its connections.  An option that the system lacks is skipped. */
 #ifndef HOLDFAST_TCP_H
 #define HOLDFAST_TCP_H
 
 enum {
-    TCP_SILENCE_MS = 30 * 1000,        /* a partner that answers nothing for this long is gone */
-    TCP_PROBE_MS = TCP_SILENCE_MS / 3, /* an idle connection is probed this often */
+    /* A connection fails if the remote machine has not answered for this long. */
+    TCP_SILENCE_MS = 30 * 1000,
+    /* The kernel sends a keepalive probe after a connection has been idle for this long. */
+    TCP_PROBE_MS = TCP_SILENCE_MS / 3,
 };
 
-/* The connection also fails when the server accepts no data for TCP_SILENCE_MS. */
+/* Sets the options of an outgoing connection.  In addition to the keepalive probes, the connection
+ * fails if the server accepts none of the data sent to it for TCP_SILENCE_MS. */
 void tcp_setup_client(int fd);
 
-/* Accepted connections inherit the options.  A client may stop reading for any time, so the kernel
- * gets no timeout for data in flight: the server must check that itself. */
+/* Sets the options of a listening socket, which the accepted connections inherit.  These
+ * connections get no timeout for unsent data, because a client may stop reading for as long as it
+ * likes.  So the server must notice by itself if a client vanishes while data is waiting for it. */
 void tcp_setup_listener(int fd);
 
-/* Must be called before an accepted connection is closed. */
+/* Call this before closing an accepted connection.  Otherwise the kernel may discard the end of a
+ * response that a slow client has not read yet. */
 void tcp_prepare_close(int fd);
 
 #endif

@@ -1,7 +1,9 @@
-/* trace.h - distributed tracing: W3C trace contexts, and spans exported to a collector by OTLP.
+/* trace.h - distributed tracing: reads W3C trace contexts, and exports spans to an OpenTelemetry
+ * collector.
  *
- * A tracer sends spans from a thread of its own, in batches, as OTLP/HTTP JSON.  Adding a span
- * never waits: when the collector is slow or gone, spans are dropped and counted. */
+ * A tracer sends the spans in batches from a thread of its own, as JSON over HTTP (OTLP/HTTP).
+ * Adding a span never blocks.  If the collector is slow or unreachable, spans are dropped and
+ * counted. */
 #ifndef HOLDFAST_TRACE_H
 #define HOLDFAST_TRACE_H
 
@@ -9,19 +11,24 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* A request's position in its trace.  All zeros: not traced. */
+/* Identifies a request's trace, and the request's current span in that trace.  A context of all
+ * zeros means that the request is not traced. */
 struct trace_context {
     unsigned char trace[16];
-    unsigned char span[8]; /* the current span, the parent of what follows */
+    /* The id of the current span, which becomes the parent of the next child span. */
+    unsigned char span[8];
     bool sampled;
 };
 
-enum { TRACE_PARENT_SIZE = 55 }; /* of the header's value, without NUL */
+/* The length of the value of a `traceparent` header, without the terminating NUL. */
+enum { TRACE_PARENT_SIZE = 55 };
 
-/* Reads a `traceparent` header.  False: it is malformed, and to be ignored. */
+/* Parses the value of a `traceparent` header.  Returns false if the value is malformed, in which
+ * case the caller should ignore the header. */
 bool trace_parse(const char *header, struct trace_context *out);
 void trace_format(const struct trace_context *context, char out[TRACE_PARENT_SIZE + 1]);
-/* Begins a new span in the same trace; `parent` gets the one before. */
+/* Begins a child span in the same trace.  Copies the context's span id to `parent`, and then gives
+ * the context a new random span id. */
 void trace_start_child(struct trace_context *context, unsigned char parent[8]);
 static inline bool trace_exists(const struct trace_context *context)
 {
@@ -31,28 +38,39 @@ static inline bool trace_exists(const struct trace_context *context)
 
 struct trace_span {
     struct trace_context context;
-    unsigned char parent[8];     /* zeros: it begins the trace */
-    const char *name;            /* static */
-    bool server;                 /* the span covers a whole request, not a stage */
-    int status;                  /* HTTP's; 0: none */
-    uint64_t began_us, ended_us; /* how long ago, when it is added; exported as wall-clock times */
+    /* The id of the parent span, or zeros if this span is the root of its trace. */
+    unsigned char parent[8];
+    /* The name must be a static string, because the tracer's thread reads it later. */
+    const char *name;
+    /* True if the span covers a whole request, and false if it covers one stage of a request. */
+    bool server;
+    int status; /* The HTTP status of the response, or 0 if the span has none. */
+    /* The caller gives both times as microseconds before the call of tracer_add.  That function
+     * converts them to wall-clock times. */
+    uint64_t began_us, ended_us;
 };
 
 struct tracer;
 
-/* `url` takes POSTed spans, as in http://localhost:4318/v1/traces; `node` is this node's name.
- * `per_million` of the requests without a context of their own begin a trace.  NULL: the thread
- * could not be created. */
+/* Starts a tracer that posts spans to `url`, such as http://localhost:4318/v1/traces.  `node` is
+ * this node's name.  Of the requests that arrive without a trace context, `per_million` in a
+ * million begin a new trace.  Returns NULL if the tracer's thread could not be created. */
 struct tracer *tracer_new(const char *url, const char *node, uint32_t per_million);
-void tracer_free(
-    struct tracer *tracer); /* sends what is left, for at most a second; NULL is fine */
+/* Tries for up to two seconds to send the remaining spans, and frees the tracer.  Does nothing if
+ * `tracer` is NULL. */
+void tracer_free(struct tracer *tracer);
 
-/* The context of a new server span: in the caller's trace, or in a new one if this request is
- * sampled; else zeros.  `parent` gets the caller's span.  Any thread, as the next. */
+/* Creates the context for the span of an incoming request.  `header` is the request's `traceparent`
+ * header, or NULL.  With a valid header, the span joins the client's trace, and `parent` receives
+ * the client's span id.  Otherwise the request begins a new trace if it is sampled, and *out is all
+ * zeros if it is not.  Any thread may call this. */
 void tracer_begin(struct tracer *tracer, const char *header, struct trace_context *out,
                   unsigned char parent[8]);
+/* Queues a finished span for export, or drops it if the queue is full.  Any thread may call
+ * this. */
 void tracer_add(struct tracer *tracer, struct trace_span span);
-/* Adds a child of the context's span; both times are in microseconds before now. */
+/* Queues a finished span as a child of the span in `of`.  Both times are in microseconds before
+ * now. */
 void tracer_add_child(struct tracer *tracer, const struct trace_context *of, const char *name,
                       uint64_t began_us, uint64_t ended_us);
 

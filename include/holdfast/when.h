@@ -1,27 +1,34 @@
-/* when.h - a point in the history, as users write it: "4711", "2026-12-25T09:30:00Z", "15m", "now".
- * statemachine_resolve finds its revision. */
+/* when.h - parses a point in the store's history, as users write it: a revision ("4711"), a time
+ * ("2026-12-25T09:30:00Z"), an age ("15m") or "now".  statemachine_resolve later turns the result
+ * into a revision. */
 #ifndef HOLDFAST_WHEN_H
 #define HOLDFAST_WHEN_H
 
 #include <holdfast/blob.h>
 
-struct when { /* zeros: now */
+struct when { /* A zeroed struct means "now". */
     enum when_kind { WHEN_NOW, WHEN_REVISION, WHEN_TIME, WHEN_AGE } kind;
-    uint64_t value; /* a revision above 0; ms since 1970; ms */
+    /* For WHEN_REVISION, the value is a revision above 0.  For WHEN_TIME, it is milliseconds since
+     * 1970.  For WHEN_AGE, it is milliseconds before now. */
+    uint64_t value;
 };
 
-/* A time is that of RFC 3339, with a zone.  False with a message in `why` (WHY_MAX bytes), which
- * begins with the quoted text. */
+/* Parses `text` into *out.  A time must be in the format of RFC 3339, including the time zone.  If
+ * the text is invalid, returns false and writes a message to `why`, a buffer of WHY_MAX bytes.  The
+ * message begins with the quoted text. */
 bool when_parse(struct slice text, struct when *out, char *why);
 
-/* A revision, and when it was made.  Revision 1, the empty store, has the time 0. */
+/* A revision, and the wall-clock time at which it was written.  Revision 1 is the empty store,
+ * which no write has made, so its time is 0. */
 struct moment {
     uint64_t revision, time_ms;
 };
 
-/* "4711 (2026-12-25T09:30:00.123Z)"; without a time, only the revision. */
+/* moment_text writes a revision and its time, as in "4711 (2026-12-25T09:30:00.123Z)".  If the time
+ * is 0, only the revision is written. */
 enum { MOMENT_TEXT_MAX = 72 };
 const char *moment_text(struct moment moment, char out[MOMENT_TEXT_MAX]);
-#define MOMENT_TEXT(moment) moment_text(moment, (char[MOMENT_TEXT_MAX]){ 0 }) /* as in text.h */
+/* Calls moment_text with a buffer that is valid until the end of the enclosing block. */
+#define MOMENT_TEXT(moment) moment_text(moment, (char[MOMENT_TEXT_MAX]){ 0 })
 
 #endif

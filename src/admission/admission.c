@@ -1,5 +1,8 @@
-/* admission.c - identifies a request's credential, and applies the rate limits.  Limits are
- * keyed by a seeded hash of the identity or the address, the client key. */
+/* admission.c - extracts a request's credential, and applies the rate limits.
+ *
+ * The limits count each client under its "client key", which is a hash of its identity or, for an
+ * anonymous client, of its address.  The hash has a random seed, so a client cannot choose its
+ * key. */
 #include <holdfast/admission.h>
 
 #include "audit_writer.h"
@@ -23,28 +26,46 @@
 
 enum {
     SECOND_MS = 1000,
+    /* An address may fail to authenticate FAILURES times in FAILURES_MS before it is locked out. */
     FAILURES = 20,
     FAILURES_MS = 60 * 1000,
+    /* The audit log records up to REFUSALS refused requests of one client in REFUSALS_MS. */
     REFUSALS = 600,
     REFUSALS_MS = 60 * 1000
 };
 
 struct admission {
     bool auth;
-    uint64_t seed;            /* random, so that clients cannot construct hash collisions */
-    unsigned char secret[16]; /* the same, for secret_key_of */
+    /* The seed of the fast hash in hash_of.  It is random, so clients cannot construct
+     * collisions. */
+    uint64_t seed;
+    /* Random bytes that secret_key_of mixes into its SHA-256, so clients cannot predict that
+     * hash. */
+    unsigned char secret[16];
     uint64_t login_ttl_ms;
-    struct root_tokens *root_tokens; /* these may be NULL */
+    /* `root_tokens` is NULL without a root token file, and `audit` is NULL without an audit log. */
+    struct root_tokens *root_tokens;
     struct audit *audit;
     struct rate_limiter *requests, *bytes, *identity_requests, *identity_bytes;
-    struct rate_limiter *failures, *refusals; /* refusals: lines about them in the audit log */
-    struct recent_keys verified;              /* tokens that the cluster has recognised */
-    /* The same for watch cookies.  A client can make any number, which must not evict tokens. */
+    /* `failures` limits failed authentications.  `refusals` limits the lines that each client's
+     * refused requests add to the audit log. */
+    struct rate_limiter *failures, *refusals;
+    /* The tokens that the node has recently found valid, which get rate limits of their own. */
+    struct recent_keys verified;
+    /* The cookies with an encrypted token that the node has recently found valid.  They have a
+     * separate table, because a client can create any number of cookies, which would otherwise
+     * evict other clients' tokens from `verified`. */
     struct recent_keys verified_cookies;
-    struct recent_keys logins; /* login tokens, with the time of their last use */
+    /* The login tokens (issued for a password) that were used here, with the time of the last
+     * use. */
+    struct recent_keys logins;
+    /* The hashes, from admission_guess_key, of the password logins that have recently failed. */
     struct recent_keys bad_guesses;
-    atomic_uint_fast64_t failures_until_ms;   /* all failures have expired by then */
-    atomic_uint_fast64_t omitted, omitted_ms; /* count since the last report; its time */
+    /* After this time no address is locked out, so requests can skip the lookup in `failures`. */
+    atomic_uint_fast64_t failures_until_ms;
+    /* `omitted` counts the refused requests that were left out of the audit log since the last
+     * report.  `omitted_ms` is the time of that report. */
+    atomic_uint_fast64_t omitted, omitted_ms;
 };
 
 static bool given(const char *path)
@@ -105,19 +126,25 @@ void admission_set_limits(struct admission *admission, const struct admission_co
     rate_limiter_set_limit(admission->identity_bytes, config->identity_bytes);
 }
 
-/* ---- a cache of recent Authorization headers for each thread, to save a SHA-256 per request.
- * Validity is not cached: it is checked for each request. */
+/* ---- the cache of Authorization headers
+ *
+ * Each thread remembers the token id and the digest for recent headers, which saves a SHA-256 for
+ * each request.  The cache does not say whether a token is valid.  The node checks that for each
+ * request. */
 
-enum { CACHED_HEADER_SIZE = 7 + TOKEN_TEXT_SIZE }; /* "Bearer " and a token of the cluster */
+/* Only headers of exactly this size are cached: "Bearer " (7 bytes) and a token of the cluster. */
+enum { CACHED_HEADER_SIZE = 7 + TOKEN_TEXT_SIZE };
 enum { SLOTS = 64, WORDS = (CACHED_HEADER_SIZE + 7) / 8 };
 
 static _Thread_local struct {
-    uint64_t header[WORDS]; /* zero-padded; all zeros: a free slot */
+    /* The header's value, padded with zeros.  It is all zeros in an unused slot. */
+    uint64_t header[WORDS];
     uint64_t id;
     unsigned char digest[AUTH_DIGEST_SIZE];
 } slots[SLOTS];
 
-/* By the last digits of the token's id. */
+/* Chooses the cache slot for a header "Bearer hf_ID_SECRET", from the last two digits of the ID.
+ * Ids are random, so these digits spread the tokens over the slots. */
 static size_t slot_of(struct slice authorization)
 {
     const unsigned char *bytes = authorization.data;
@@ -131,7 +158,9 @@ static bool token_cache_find(struct slice authorization, struct credential *out)
         return false;
     size_t slot = slot_of(authorization);
     memcpy(words, authorization.data, CACHED_HEADER_SIZE);
-    for (int i = 0; i < WORDS; i++) /* constant time */
+    /* Compare all words without stopping at a difference, so that the timing reveals nothing about
+     * the cached token. */
+    for (int i = 0; i < WORDS; i++)
         difference |= words[i] ^ slots[slot].header[i];
     if (difference != 0)
         return false;
@@ -170,7 +199,9 @@ bool admission_is_root(struct admission *admission, const struct credential *cre
            root_tokens_have(admission->root_tokens, credential->digest, now_ms);
 }
 
-/* A cryptographic hash, never 0, for keys whose collision would grant or deny access. */
+/* Returns a 64-bit hash of the `n` parts, which is never 0.  It is a SHA-256 that includes this
+ * process's random secret.  Use it instead of the faster hash_of wherever a collision would wrongly
+ * grant or deny access. */
 static uint64_t secret_key_of(const struct admission *admission, const struct slice *parts,
                               size_t n)
 {
@@ -186,7 +217,9 @@ static uint64_t secret_key_of(const struct admission *admission, const struct sl
     return max_u64(big_endian_get(digest, 8), 1);
 }
 
-/* The signature of a token that is in use has been checked before. */
+/* Returns true if `text` is a correctly signed login token, and then fills in *out.  Verifying the
+ * signature is slow.  It is skipped for a token in admission->logins, whose signature was verified
+ * on an earlier request. */
 static bool is_login_token(const struct admission *admission, struct slice text,
                            struct credential *out)
 {
@@ -208,7 +241,8 @@ bool admission_login_expired(const struct admission *admission, const struct cre
     return wall_ms > used_ms && wall_ms - used_ms >= admission->login_ttl_ms;
 }
 
-/* A stream outlasts its token, and must not revive it. */
+/* An expired token is not renewed.  A stream may stay open after its token has expired, and its
+ * activity must not make the token valid again. */
 void admission_renew_login(struct admission *admission, const struct credential *credential,
                            uint64_t wall_ms)
 {
@@ -265,6 +299,8 @@ struct blob *admission_seal(const char *authorization, const struct credential *
     return sealed;
 }
 
+/* Decrypts the root token in a cookie, and returns true if the token is still valid.  The cookie
+ * does not say which root token it holds, so the key of each current root token is tried. */
 static bool unseal_root_token(struct admission *admission, struct slice sealed, uint64_t now_ms,
                               struct credential *out)
 {
@@ -319,6 +355,8 @@ void admission_unseal(struct admission *admission, struct credential *credential
 
 /* ---- rate limits */
 
+/* Returns the number under which the rate limits count a client.  Its bit CLIENT_IDENTITY is set
+ * for an authenticated client, and clear for an anonymous one. */
 static uint64_t hash_of(const struct admission *admission, enum credential_kind kind,
                         const void *bytes, size_t size)
 {
@@ -326,13 +364,15 @@ static uint64_t hash_of(const struct admission *admission, enum credential_kind 
     return kind == CREDENTIAL_NONE ? hash & ~CLIENT_IDENTITY : hash | CLIENT_IDENTITY;
 }
 
-/* The IPv4 address, or the IPv6 network, since one customer usually gets a whole network. */
+/* Hashes a whole IPv4 address, but only the /64 network of an IPv6 address.  One customer usually
+ * gets a whole /64, and could otherwise escape the limits by changing addresses. */
 uint64_t admission_address_key(const struct admission *admission, const char *address)
 {
     static const unsigned char mapped[12] = { [10] = 0xff, [11] = 0xff };
     unsigned char ip[16];
     char text[INET6_ADDRSTRLEN] = "";
-    size_t size = strcspn(address, "%"); /* a scope may follow */
+    /* Ignore the zone that may follow an IPv6 address, as in "fe80::1%eth0". */
+    size_t size = strcspn(address, "%");
     if (size >= sizeof text)
         return 0;
     memcpy(text, address, size);
@@ -345,8 +385,9 @@ uint64_t admission_address_key(const struct admission *admission, const char *ad
     return hash_of(admission, CREDENTIAL_NONE, ip, 8);
 }
 
-/* Covers both the secret and the id, so that knowing a token's id is not enough to use up its
- * limit, not even with the secret of another token. */
+/* Returns the key under which admission->verified remembers a valid token.  The hash covers both
+ * the id and the digest of the secret.  Otherwise an attacker who knows only the id, or has the
+ * secret of another token, could pass as this token and use up its rate limit. */
 static uint64_t hash_of_token(const struct admission *admission,
                               const struct credential *credential)
 {
@@ -372,7 +413,8 @@ static bool was_verified(const struct admission *admission, const struct credent
     return recent_keys_get(&admission->verified, hash_of_token(admission, credential)) != 0;
 }
 
-/* A token and all its cookies share one limit, which is therefore found by the token's id. */
+/* A verified token is counted under a hash of its id alone, so that the token and all cookies made
+ * from it share one limit. */
 uint64_t admission_client_key(const struct admission *admission,
                               const struct credential *credential, uint64_t address_key)
 {
@@ -445,7 +487,8 @@ uint64_t admission_lockout_ms(struct admission *admission, const char *address, 
                                 now_ms);
 }
 
-/* Names fall into a few groups, so that inventing names gains little. */
+/* The name is reduced to one of 16 groups.  So an attacker who invents names gets at most 16 times
+ * the allowed failures of one address. */
 uint64_t admission_login_key(const struct admission *admission, const char *address,
                              struct slice name)
 {

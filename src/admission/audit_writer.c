@@ -1,8 +1,8 @@
-/* audit_writer.c - the audit log's writer.
+/* audit_writer.c - writes the audit log from a thread of its own.
  *
- * A full or stalled disk never blocks a request: lines wait in a queue of limited size, and lines
- * that do not fit there or on the disk are dropped.  Their number is logged at most every ten
- * seconds. */
+ * A full or stalled disk never blocks a request.  Lines wait in a queue of limited size, and a line
+ * is dropped if it does not fit into the queue or onto the disk.  The number of dropped lines is
+ * reported in the node's ordinary log, at most every ten seconds. */
 #include "audit_writer.h"
 
 #include <holdfast/clock.h>
@@ -26,14 +26,18 @@ enum { QUEUE_MAX = 8 * 1024 * 1024, LOG_LOST_MS = 10 * 1000, CLOSE_S = 2 };
 
 struct audit {
     pthread_t thread;
-    struct job_queue lines; /* QUEUE_WOKEN: reopen the file */
-    _Atomic uint64_t lost;  /* lines, since the last report */
+    /* The lines to write.  The event QUEUE_WOKEN on this queue asks the thread to reopen the
+     * file. */
+    struct job_queue lines;
+    _Atomic uint64_t lost; /* The number of lines that were dropped since the last report. */
 
-    /* the thread's own */
+    /* Only the writer thread uses the remaining fields while it runs. */
     char *path;
     int fd;
-    bool torn;          /* the file ends within a line */
-    bool reopen_failed; /* the last attempt */
+    /* True if a failed write left half a line in the file, so the next write must add a line
+     * feed. */
+    bool torn;
+    bool reopen_failed; /* True if the last attempt to reopen the file failed. */
     uint64_t logged_ms;
 };
 
@@ -42,9 +46,9 @@ static int open_file(const char *path)
     file_user_suspend();
     int fd = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NONBLOCK | O_NOCTTY, 0600);
     file_user_resume();
-    /* O_NONBLOCK only keeps open from waiting for the reader of a pipe.  The thread does wait for a
-     * full pipe: a write that failed instead would lose every line longer than the pipe's buffer.
-     */
+    /* The path may be a named pipe, and O_NONBLOCK kept open from waiting for a reader.  Clear the
+     * flag now, so that writes wait while the pipe is full.  With non-blocking writes, every line
+     * that is longer than the pipe's buffer would be lost. */
     if (fd >= 0)
         fcntl(fd, F_SETFL, O_APPEND);
     return fd;
@@ -97,7 +101,7 @@ static void *run(void *arg)
 {
     struct audit *audit = arg;
     struct job_list taken = STAILQ_HEAD_INITIALIZER(taken);
-    int error = 0; /* of the latest write */
+    int error = 0; /* The errno value of the latest write, or 0 if that write succeeded. */
     for (unsigned events = 0; (events & QUEUE_CLOSED) == 0;) {
         events = job_queue_wait(&audit->lines, QUEUE_JOBS | QUEUE_WOKEN | QUEUE_CLOSED,
                                 QUEUE_FOREVER, &taken);
@@ -111,6 +115,8 @@ static void *run(void *arg)
             error = errno;
             blob_unref(lines);
         }
+        /* At shutdown, report the lost lines even if the last report was less than LOG_LOST_MS
+         * ago. */
         if (events & QUEUE_CLOSED)
             audit->logged_ms = 0;
         log_lost(audit, error);
@@ -145,7 +151,9 @@ void audit_close(struct audit *audit)
     until.tv_sec += CLOSE_S;
     if (pthread_timedjoin_np(audit->thread, NULL, &until) != 0) {
         log_error("cannot flush the audit log: its disk has stalled", "file=%s", audit->path);
-        return; /* the thread still uses it, and ends with the process */
+        /* Do not free `audit`, because the blocked thread still uses it.  The thread ends with the
+         * process. */
+        return;
     }
     close(audit->fd);
     job_queue_fini(&audit->lines);

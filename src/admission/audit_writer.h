@@ -1,4 +1,5 @@
-/* audit_writer.h - a file that lines are appended to, by a thread of its own. */
+/* audit_writer.h - appends lines to the audit log.  A separate thread does the writing, so callers
+ * never wait for the disk. */
 #ifndef ADMISSION_AUDIT_WRITER_H
 #define ADMISSION_AUDIT_WRITER_H
 
@@ -6,12 +7,17 @@
 
 struct audit;
 
-/* Created with mode 0600 if it does not exist.  False with a message in `why`. */
+/* Opens the file for appending, and starts the writer thread.  A missing file is created with mode
+ * 0600.  On failure, returns false with a message in `why`. */
 bool audit_open(const char *path, struct audit **out, char *why);
-/* Writes what is in the queue, unless the disk hangs.  NULL is fine. */
+/* Writes the queued lines, and frees `audit`.  If the disk hangs, gives up after two seconds.  Does
+ * nothing if `audit` is NULL. */
 void audit_close(struct audit *audit);
-void audit_reopen(struct audit *audit); /* before the next line */
-/* As admission_audit and admission_audit_if_room. */
+/* Makes the writer thread reopen the file before it writes the next line, for log rotation. */
+void audit_reopen(struct audit *audit);
+/* Both functions queue one line, including its line feed.  If the queue is full, audit_add drops
+ * the line and counts it as lost.  audit_add_if_room returns false, and queues nothing, if the
+ * queue would become more than half full. */
 void audit_add(struct audit *audit, struct slice line);
 bool audit_add_if_room(struct audit *audit, struct slice line);
 

@@ -1,8 +1,12 @@
-/* credential.c - from a header to a name and a secret, and the form of the cluster's own tokens.
+/* credential.c - parses the Authorization header, creates the cluster's tokens, and checks
+ * passwords.
  *
- * A token is hf_ID_SECRET: the id finds it in the replicated state, where only the digest of SECRET
- * is stored. 32 random bytes need no salt and no slow hash.  A user has a password instead, whose
- * scrypt hash signs its login tokens. */
+ * A token has the form hf_ID_SECRET.  The node uses ID to find the token in the replicated state,
+ * which stores only the SHA-256 of SECRET.  SECRET is 32 random bytes and cannot be guessed, so it
+ * needs neither a salt nor a slow hash.
+ *
+ * A user has a password instead, which is hashed with scrypt.  The hash is the private key that
+ * signs the user's login tokens. */
 #include "credential.h"
 
 #include <holdfast/admission.h>
@@ -23,7 +27,7 @@
 #include <strings.h>
 
 enum {
-    PREFIX_SIZE = 3, /* hf_ */
+    PREFIX_SIZE = 3, /* The length of "hf_". */
     ID_SIZE = 16,
     SECRET_AT = PREFIX_SIZE + ID_SIZE + 1,
     SECRET_SIZE = 43,
@@ -43,7 +47,8 @@ void credential_digest(struct slice secret, unsigned char out[AUTH_DIGEST_SIZE])
     SHA256_Final(out, &sha256);
 }
 
-/* Both kinds of token begin with hf_ID_. */
+/* Parses the "hf_ID_" with which both ordinary tokens and login tokens begin.  Returns false if
+ * `text` begins otherwise. */
 static bool read_id(const char *text, uint64_t *id)
 {
     return memcmp(text, "hf_", PREFIX_SIZE) == 0 && text[SECRET_AT - 1] == '_' &&
@@ -66,7 +71,9 @@ uint64_t random_id(void)
 {
     uint64_t id;
     random_bytes(&id, sizeof id);
-    return id >> 2 | UINT64_C(1) << 62; /* etcd's clients take ids as signed numbers */
+    /* Clear bit 63, because etcd's clients treat ids as signed numbers.  Set bit 62, so that the id
+     * is never 0 or small. */
+    return id >> 2 | UINT64_C(1) << 62;
 }
 
 void token_make(struct auth_token *token, char text[TOKEN_TEXT_SIZE + 1])
@@ -81,15 +88,20 @@ void token_make(struct auth_token *token, char text[TOKEN_TEXT_SIZE + 1])
     credential_digest(slice_of(text + SECRET_AT, SECRET_SIZE), token->digest);
 }
 
-/* ---- A login token proves that a node saw the user's password at a certain time.
+/* ---- login tokens
  *
- * The password's hash is an Ed25519 private key, and the cluster stores the digest of the public
- * key.  A token is hf_ID_REST, where REST has the public key, the time, and a signature of id and
- * time.  So any node can check it and a login writes nothing, yet neither an old token nor a backup
- * is enough to make a new one. */
+ * A login token proves that a node saw the user's password at a certain time.
+ *
+ * The password's hash is used as an Ed25519 private key, and the cluster stores the digest of the
+ * public key.  A login token has the form hf_ID_REST.  REST contains the public key, the time of
+ * the login, and a signature of the user's id and that time.
+ *
+ * So any node can verify a login token, and a login writes nothing to the cluster.  Neither an old
+ * token nor a backup contains the private key, so neither is enough to make a new token. */
 
 enum { LOGIN_KEY_SIZE = 32, MESSAGE_SIZE = 16 };
 
+/* The part of a login token that follows "hf_ID_", where it is encoded in base64. */
 struct fields {
     unsigned char public_key[LOGIN_KEY_SIZE];
     unsigned char issued_ms[8];
@@ -106,14 +118,17 @@ static void write_message(uint64_t user, const struct fields *fields,
     memcpy(out + 8, fields->issued_ms, sizeof fields->issued_ms);
 }
 
-/* No other token has this digest, since the secret of one is longer than a key. */
+/* Computes the digest that the cluster stores for a user, which is the SHA-256 of the public key.
+ * The public key is no secret, but it cannot be passed off as the secret of an ordinary token,
+ * because such a secret has 43 bytes and the key has 32. */
 static void digest_key(const struct fields *fields, unsigned char out[AUTH_DIGEST_SIZE])
 {
     credential_digest(slice_of(fields->public_key, sizeof fields->public_key), out);
 }
 
-/* Signs a token with the user's private `key`.  `digest` is what the cluster stores for that key.
- * False: there is no memory. */
+/* Writes a login token for the user with the id `user` to `text`, signed with the private `key`.
+ * `digest` receives the digest of the public key, which is what the cluster stores for the user.
+ * Returns false if memory is exhausted. */
 static bool login_token_make(uint64_t user, const unsigned char key[LOGIN_KEY_SIZE],
                              uint64_t wall_ms, char text[LOGIN_TOKEN_SIZE + 1],
                              unsigned char digest[AUTH_DIGEST_SIZE])
@@ -181,16 +196,23 @@ bool login_token_is_signed(struct slice text)
                                   sizeof message) == 1;
     EVP_MD_CTX_free(verifier);
     EVP_PKEY_free(key);
-    ERR_clear_error(); /* TLS connections on this thread share the queue */
+    /* Clear OpenSSL's error queue.  It belongs to the thread, so an error left there would be
+     * blamed on the next TLS connection that this thread serves. */
+    ERR_clear_error();
     return valid;
 }
 
 /* ---- passwords */
 
+/* Derives the user's private key from `password`, signs a login token into `text`, and computes the
+ * `digest` of the public key.  The password is right if that digest equals the stored one.  An
+ * empty password gets a random key, so it never matches. */
 static enum err derive(const struct auth_token *user, struct slice password, uint64_t wall_ms,
                        char text[LOGIN_TOKEN_SIZE + 1], unsigned char digest[AUTH_DIGEST_SIZE])
 {
-    enum { N = 1 << 14, R = 8, P = 1 }; /* 16 MiB; stored digests depend on them */
+    /* With these parameters, scrypt needs 16 MiB.  Changing them invalidates all stored
+     * passwords. */
+    enum { N = 1 << 14, R = 8, P = 1 };
     unsigned char secret[LOGIN_KEY_SIZE];
     if (password.size == 0)
         random_bytes(secret, sizeof secret);

@@ -1,4 +1,6 @@
-/* credential.h - parses the Authorization header, and the tokens in it. */
+/* credential.h - parses the Authorization header, and recognises the two kinds of token that the
+ * cluster issues: ordinary tokens with a random secret, and login tokens that users get for a
+ * password. */
 #ifndef ADMISSION_CREDENTIAL_H
 #define ADMISSION_CREDENTIAL_H
 
@@ -9,22 +11,28 @@
 enum { CREDENTIAL_SECRET_MIN = 16, CREDENTIAL_SECRET_MAX = 256 };
 
 struct authorization {
-    char name[IDENTITY_NAME_MAX + 1]; /* of Basic; "": none is given */
-    size_t size;                      /* of the secret: SECRET_MIN..SECRET_MAX visible characters */
+    /* The user name of Basic authentication, or "" if the header gives no name. */
+    char name[IDENTITY_NAME_MAX + 1];
+    /* The length of `secret`, from CREDENTIAL_SECRET_MIN to CREDENTIAL_SECRET_MAX visible
+     * characters. */
+    size_t size;
     char secret[CREDENTIAL_SECRET_MAX + 1];
 };
 
-/* "Bearer SECRET", or "Basic" with base64 of NAME:SECRET.  False with a message in `why`:
- * neither. */
+/* Parses the value of an Authorization header, which is "Bearer SECRET", or "Basic" followed by
+ * NAME:SECRET in base64.  For anything else, returns false with a message in `why`. */
 bool credential_read(const char *authorization, struct authorization *out, char *why);
 
-/* The secret has the form of a token of the cluster: fills in `id` and `digest`. */
+/* Returns true if `secret` has the form of an ordinary token of the cluster, hf_ID_SECRET, and then
+ * fills in out->id and out->digest.  It does not check whether the token exists. */
 bool credential_is_token(struct slice secret, struct credential *out);
 void credential_digest(struct slice secret, unsigned char out[AUTH_DIGEST_SIZE]);
 
-/* If the text looks like a login token, fills in `id`, `digest` and `login.issued_ms`.  Do not
- * trust them before the signature is verified. */
+/* Returns true if `text` has the form of a login token, and then fills in out->id, out->digest and
+ * out->login.issued_ms.  Do not trust these fields until login_token_is_signed has returned
+ * true. */
 bool login_token_read(struct slice text, struct credential *out);
-bool login_token_is_signed(struct slice text); /* takes about 0.1 ms */
+/* Returns true if the login token's signature is valid.  The check takes about 0.1 ms. */
+bool login_token_is_signed(struct slice text);
 
 #endif

@@ -1,8 +1,12 @@
-/* rate_limiter.c - a leaky bucket for each client key.
+/* rate_limiter.c - limits the rate of each client with a leaky bucket.
  *
- * A request is admitted while the bucket is not full, and may overfill it: a large request is
- * always possible, but delays the next.  An empty bucket's slot can be reused.  The table is
- * eight-way set-associative, indexed by a hash that clients cannot choose (admission.c). */
+ * Each request adds to its client's bucket, and the bucket drains at the allowed rate.  A request
+ * is admitted while the bucket is not full, and may overfill it.  So a request of any size can be
+ * admitted, but a large one delays the next.
+ *
+ * The buckets are in an eight-way set-associative table, where the slot of an empty bucket can be
+ * reused.  The table is indexed by the client key, a hash that clients cannot choose
+ * (admission.c). */
 #include "rate_limiter.h"
 
 #include <holdfast/arithmetic.h>
@@ -17,13 +21,17 @@ enum { WAYS = 8 };
 
 struct bucket {
     uint64_t client_key, at_ms;
-    uint64_t fill; /* units * period_ms: `limit` of it leak out each millisecond */
+    /* The bucket's level at the time `at_ms`, as units multiplied by the limiter's `period_ms`.  In
+     * this scale, exactly `limit` drains out each millisecond, so no fractions are needed. */
+    uint64_t fill;
 };
 
 struct rate_limiter {
-    pthread_mutex_t mutex; /* for the buckets and the limit */
+    pthread_mutex_t mutex; /* Protects `buckets` and `limit`. */
     atomic_bool limited;
-    uint64_t limit, period_ms; /* not 0 once `limited` was set */
+    /* Each client may use `limit` units in `period_ms`.  When the limiter is switched off, `limit`
+     * keeps its value, so that a thread that has just seen `limited` set never divides by 0. */
+    uint64_t limit, period_ms;
     uint32_t sets;
     struct bucket buckets[];
 };
@@ -71,7 +79,9 @@ static void leak(const struct rate_limiter *limiter, struct bucket *bucket, uint
     bucket->at_ms = now_ms;
 }
 
-/* Finds the client's bucket.  If it is missing, `make` reuses the emptiest bucket; else NULL. */
+/* Returns the client's bucket, drained up to `now_ms`.  If the client has none and `make` is true,
+ * the client takes over the emptiest bucket of its set.  If `make` is false, returns NULL
+ * instead. */
 static struct bucket *find(struct rate_limiter *limiter, uint64_t client_key, uint64_t now_ms,
                            bool make)
 {

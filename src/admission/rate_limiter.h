@@ -1,7 +1,8 @@
-/* rate_limiter.h - per-client rate limits in a table of fixed size.
+/* rate_limiter.h - limits the rate of each client, in a table of fixed size.  The caller decides
+ * what a unit is, such as a request or a byte.
  *
- * With 10 units per 1000 ms, an idle client may use 10 in a burst.  The 11th is admitted once the
- * bucket has begun to drain, and from then on one every 100 ms. */
+ * For example, with a limit of 10 requests per 1000 ms, an idle client may send 10 at once.  The
+ * 11th is admitted a millisecond later, and from then on one request every 100 ms. */
 #ifndef ADMISSION_RATE_LIMITER_H
 #define ADMISSION_RATE_LIMITER_H
 
@@ -10,18 +11,22 @@
 
 struct rate_limiter;
 
-/* Allows `limit` units per `period_ms` (0: unlimited), as a burst or spread out; the allowance
- * refills evenly.  `n_buckets` is the table size, a power of two; on overflow the clients with the
- * least usage are evicted. */
+/* Creates a limiter that allows each client `limit` units per `period_ms`, in a burst or spread
+ * out.  A `limit` of 0 means unlimited.  `n_buckets` is the number of clients that the table can
+ * track, and must be a power of two.  If more clients are active, those with the least usage are
+ * forgotten. */
 struct rate_limiter *rate_limiter_new(uint64_t limit, uint32_t period_ms, uint32_t n_buckets);
 void rate_limiter_free(struct rate_limiter *limiter);
-/* Changing the limit resets the usage. */
+/* Sets a new limit, where 0 means unlimited.  A different nonzero limit resets the usage of all
+ * clients. */
 void rate_limiter_set_limit(struct rate_limiter *limiter, uint64_t limit);
 bool rate_limiter_is_enabled(const struct rate_limiter *limiter);
 
-uint64_t rate_limiter_wait_ms(struct rate_limiter *limiter, uint64_t client_key,
-                              uint64_t now_ms); /* 0: admitted */
-/* The same, as if these units had not been charged. */
+/* Returns how many milliseconds the client must wait, or 0 if its request may proceed.  The request
+ * is not counted until the caller calls rate_limiter_charge. */
+uint64_t rate_limiter_wait_ms(struct rate_limiter *limiter, uint64_t client_key, uint64_t now_ms);
+/* Like rate_limiter_wait_ms, but disregards `units` of the client's usage.  This lets the caller
+ * check a request again that it has already counted. */
 uint64_t rate_limiter_wait_without_ms(struct rate_limiter *limiter, uint64_t client_key,
                                       uint64_t units, uint64_t now_ms);
 void rate_limiter_charge(struct rate_limiter *limiter, uint64_t client_key, uint64_t units,

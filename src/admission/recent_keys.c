@@ -1,5 +1,8 @@
-/* recent_keys.c - a set-associative table without locks.  Threads that race for a slot may lose a
- * key, which is an eviction, or swap times that are both current. */
+/* recent_keys.c - implements the cache as a set-associative table without locks.
+ *
+ * Races between threads are harmless.  If two threads write different keys to one slot, one key is
+ * lost, just as if it had been evicted.  The surviving key may get the other thread's time, but
+ * both times are current. */
 #include "recent_keys.h"
 
 enum { WAYS = RECENT_WAYS, SETS = SENDERS_MAX / WAYS };
@@ -14,7 +17,9 @@ static unsigned find(const struct recent_slot *set, uint64_t key)
     return way;
 }
 
-/* Among equal times, the key decides. */
+/* Returns the slot of `set` with the oldest time, which the new `key` will replace.  If all times
+ * are equal, the slot is chosen from bits of `key`, so that new keys do not all evict the same
+ * slot. */
 static unsigned find_oldest(const struct recent_slot *set, uint64_t key)
 {
     unsigned oldest = (unsigned)(key / SETS % WAYS);
@@ -29,7 +34,8 @@ uint64_t recent_keys_get(const struct recent_keys *recent, uint64_t key)
     const struct recent_slot *set = recent->sets[key % SETS];
     unsigned way = find(set, key);
     uint64_t time_ms = way < WAYS ? set[way].time_ms : 0;
-    return time_ms != 0 && set[way].key == key ? time_ms : 0; /* unless it was evicted meanwhile */
+    /* Check the key again, because another thread may have reused the slot since find returned. */
+    return time_ms != 0 && set[way].key == key ? time_ms : 0;
 }
 
 void recent_keys_set(struct recent_keys *recent, uint64_t key, uint64_t time_ms)

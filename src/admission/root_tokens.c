@@ -1,9 +1,9 @@
-/* root_tokens.c - `--root-token-file`: one token per line, so that a new one can be used before the
- * old one is removed.
+/* root_tokens.c - reads the file that --root-token-file names.  The file has one token on each
+ * line, so that an operator can add a new token before removing the old one.
  *
- * Only digests stay in memory.  The file is checked when a root token is presented, and while a
- * watch that uses one is open, so a removed token stops working within a second, and an idle node
- * does nothing. */
+ * Only the digests of the tokens stay in memory.  The file is checked for changes, at most once a
+ * second, when a request presents a root token and while a watch that uses one is open.  So a
+ * removed token stops working within a second, and an idle node never touches the file. */
 #include "root_tokens.h"
 
 #include "credential.h"
@@ -21,9 +21,11 @@
 enum { FILE_SIZE_MAX = ROOT_TOKENS_MAX * (CREDENTIAL_SECRET_MAX + 2), CHECK_INTERVAL_MS = 1000 };
 
 struct root_tokens {
-    pthread_mutex_t mutex; /* for all of the following */
+    pthread_mutex_t mutex; /* Protects all other fields. */
     char *path;
     struct root_digests digests;
+    /* The status of the file when it was last read, which has_changed compares with the current
+     * one. */
     struct stat seen;
     uint64_t checked_ms;
 };
@@ -55,7 +57,9 @@ static bool add_line(struct slice line, const char *path, struct root_digests *o
 static bool load(const char *path, struct root_digests *out, struct stat *seen, char *why)
 {
     char text[FILE_SIZE_MAX + 1];
-    if (file_user_stat(path, seen) != 0) /* first, so that a later change is detected */
+    /* Get the file's status before reading the file.  If the file changes in between, the saved
+     * status is then out of date, and the next check reads the file again. */
+    if (file_user_stat(path, seen) != 0)
         memset(seen, 0, sizeof *seen);
     size_t size;
     bool good = secret_file_protect_and_read(path, FILE_SIZE_MAX, text, &size, why);

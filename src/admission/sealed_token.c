@@ -1,16 +1,19 @@
-/* sealed_token.c - encrypts a token so that only the nodes that accept the token can read it.
+/* sealed_token.c - encrypts ("seals") a token, so that only the nodes that accept the token can
+ * decrypt it.  A browser keeps the encrypted token in the cookie that authenticates its watches.
  *
- * The watch cookie holds a sealed token.  The key is derived from the token's digest, which those
- * nodes store.  So sealing stores nothing and needs no shared secret, and a sealed token works on
- * every node, and across restarts, exactly as long as the token does.
+ * The encryption key is derived from the token's digest, which those nodes already store.  So the
+ * nodes need no further state and no shared secret.  The cookie works on every node and across
+ * restarts, for exactly as long as the token does.
  *
- * A user's digest is no secret: it can be computed from any login token of that user, even from an
- * expired one.  So the key also depends on the salt of the user's password.
+ * The digest of a user with a password is no secret, because it can be computed from any of that
+ * user's login tokens, even an expired one.  So the key also depends on the password's salt.
  *
- * A thief of the cookie lacks the key, and cannot decrypt the token.  A thief of a backup has
- * the key, but cannot make a cookie, because the decrypted token is verified like any other.
+ * A thief of the cookie lacks the key, and cannot decrypt the token.  A thief of a backup has the
+ * key, but cannot forge a cookie, because the decrypted token is verified like any other.
  *
- *     id (8), nonce (12), the token in AES-256-GCM, tag (16) */
+ * The layout of an encrypted token, with sizes in bytes, is:
+ *
+ *     token id (8), nonce (12), the token encrypted with AES-256-GCM, authentication tag (16) */
 #include "sealed_token.h"
 
 #include <holdfast/admission.h>
@@ -28,7 +31,8 @@ enum { OVERHEAD = TOKEN_AT + TAG_SIZE };
 _Static_assert(OVERHEAD + CREDENTIAL_SECRET_MAX == SEALED_TOKEN_MAX,
                "the size must match admission.h");
 
-enum direction { DECRYPT = 0, ENCRYPT = 1 }; /* as EVP_CipherInit_ex takes it */
+/* These are the values that EVP_CipherInit_ex expects in its last argument. */
+enum direction { DECRYPT = 0, ENCRYPT = 1 };
 
 static void derive_key(struct seal seal, unsigned char key[AUTH_DIGEST_SIZE])
 {
@@ -41,7 +45,9 @@ static void derive_key(struct seal seal, unsigned char key[AUTH_DIGEST_SIZE])
     SHA256_Final(key, &sha256);
 }
 
-/* `head` has the id and the nonce.  Encrypting writes `tag`, and decrypting verifies it. */
+/* Encrypts or decrypts `in` into `out` with AES-256-GCM, and returns true on success.  `head` is
+ * the token id followed by the nonce.  Encrypting writes the authentication `tag`, and decrypting
+ * verifies it. */
 static bool run_cipher(enum direction direction, struct seal seal,
                        const unsigned char head[TOKEN_AT], struct slice in, unsigned char *out,
                        unsigned char tag[TAG_SIZE])
@@ -51,19 +57,22 @@ static bool run_cipher(enum direction direction, struct seal seal,
     derive_key(seal, key);
     EVP_CIPHER_CTX *cipher = EVP_CIPHER_CTX_new();
     require_memory(cipher != NULL);
-    bool good =
-        EVP_CipherInit_ex(cipher, EVP_aes_256_gcm(), NULL, key, head + ID_SIZE, (int)direction) ==
-            1 &&
-        EVP_CipherUpdate(cipher, NULL, &size, head, ID_SIZE) == 1 && /* the tag covers the id */
-        EVP_CipherUpdate(cipher, out, &size, in.data, (int)in.size) == 1 &&
-        (direction == ENCRYPT ||
-         EVP_CIPHER_CTX_ctrl(cipher, EVP_CTRL_GCM_SET_TAG, TAG_SIZE, tag) == 1) &&
-        EVP_CipherFinal_ex(cipher, out + size, &size) == 1 &&
-        (direction == DECRYPT ||
-         EVP_CIPHER_CTX_ctrl(cipher, EVP_CTRL_GCM_GET_TAG, TAG_SIZE, tag) == 1);
+    bool good = EVP_CipherInit_ex(cipher, EVP_aes_256_gcm(), NULL, key, head + ID_SIZE,
+                                  (int)direction) == 1 &&
+                /* The id stays unencrypted.  It is passed as additional data, so the tag protects
+                 * it too. */
+                EVP_CipherUpdate(cipher, NULL, &size, head, ID_SIZE) == 1 &&
+                EVP_CipherUpdate(cipher, out, &size, in.data, (int)in.size) == 1 &&
+                (direction == ENCRYPT ||
+                 EVP_CIPHER_CTX_ctrl(cipher, EVP_CTRL_GCM_SET_TAG, TAG_SIZE, tag) == 1) &&
+                EVP_CipherFinal_ex(cipher, out + size, &size) == 1 &&
+                (direction == DECRYPT ||
+                 EVP_CIPHER_CTX_ctrl(cipher, EVP_CTRL_GCM_GET_TAG, TAG_SIZE, tag) == 1);
     EVP_CIPHER_CTX_free(cipher);
     explicit_bzero(key, sizeof key);
-    ERR_clear_error(); /* TLS connections on this thread share the queue */
+    /* Clear OpenSSL's error queue.  It belongs to the thread, so an error left there would be
+     * blamed on the next TLS connection that this thread serves. */
+    ERR_clear_error();
     return good;
 }
 

@@ -1,4 +1,5 @@
-/* sealed_token.h - a token that is encrypted with a key derived from its stored form. */
+/* sealed_token.h - encrypts ("seals") a token for use in a cookie, and decrypts it again.  The
+ * encryption key is derived from the digest and the salt that the nodes store for the token. */
 #ifndef ADMISSION_SEALED_TOKEN_H
 #define ADMISSION_SEALED_TOKEN_H
 
@@ -6,17 +7,22 @@
 
 #include <holdfast/blob.h>
 
-/* What the nodes store of a token, and derive its key from. */
+/* The stored data of a token from which its encryption key is derived. */
 struct seal {
-    const unsigned char *digest; /* AUTH_DIGEST_SIZE bytes */
-    const unsigned char *salt;   /* AUTH_SALT_SIZE bytes; zeros unless the token is a user's */
+    const unsigned char *digest; /* Points to the token's digest, of AUTH_DIGEST_SIZE bytes. */
+    /* Points to the AUTH_SALT_SIZE bytes of the password's salt.  They are all zero for a token
+     * without a password. */
+    const unsigned char *salt;
 };
 
-/* A root token has the id 0.  NULL: OpenSSL has failed. */
+/* Encrypts `token`, and returns a new blob that also holds `id` in unencrypted form.  Pass the id 0
+ * for a root token.  Returns NULL if OpenSSL fails. */
 struct blob *sealed_token_new(uint64_t id, struct seal seal, struct slice token);
-/* Reads the id, which is not encrypted.  False: no sealed token has this size. */
+/* Reads the token id from an encrypted token, which needs no key.  Returns false if `sealed` is too
+ * short or too long to be an encrypted token. */
 bool sealed_token_id(struct slice sealed, uint64_t *id);
-/* Decrypts the token into out->secret.  False: it has another seal, or was changed. */
+/* Decrypts the token into out->secret.  Returns false if the token was encrypted with a different
+ * key, or has been modified. */
 bool sealed_token_open(struct slice sealed, struct seal seal, struct authorization *out);
 
 #endif

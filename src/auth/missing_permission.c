@@ -1,4 +1,5 @@
-/* missing_permission.c - the name of a missing permission, for error messages. */
+/* missing_permission.c - describes the permission that a refused request lacks, such as `write on
+ * key "app/a"`, so that the error message tells the operator what to grant. */
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
 #include <holdfast/limits.h>
@@ -6,9 +7,12 @@
 
 #include <stdio.h>
 
-enum { KEY_TEXT_MAX = 88 }; /* two keys and the words around them fit AUTH_WHY_MAX */
+/* The buffer size for one quoted key.  Two such keys and the words around them fit into
+ * AUTH_WHY_MAX. */
+enum { KEY_TEXT_MAX = 88 };
 
-/* In quotes; a long one is cut: "abc...". */
+/* Writes `key` to `out` in double quotes, with unprintable bytes as \xNN, and returns `out`.  A key
+ * that does not fit is cut off, as in "abc...". */
 static const char *quote(struct slice key, char out[KEY_TEXT_MAX])
 {
     const unsigned char *bytes = key.data;

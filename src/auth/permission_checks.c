@@ -1,7 +1,11 @@
-/* permission_checks.c - permission checks.
+/* permission_checks.c - decides whether an identity may read or write a key or a range of keys.
  *
  * An identity may do what any permission of any of its roles allows.  There are no deny rules, so
- * the order of roles and permissions does not matter. */
+ * the order of roles and permissions does not matter.
+ *
+ * The permissions are first merged into sorted, disjoint ranges of keys, called spans.  For
+ * example, the ranges [a, c), [b, d) and [x, z) become the spans [a, d) and [x, z).  A request for
+ * a range is allowed if a single span contains the whole range. */
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
 #include <holdfast/limits.h>
@@ -30,7 +34,8 @@ static bool grants_keys(const struct auth_permission *permission, enum auth_acce
     return permission->scope != GRANT_RANGE || !auth_covers_no_key(permission);
 }
 
-/* The first key after those that the permission covers; size 0: there is none. */
+/* Returns the first key after the keys that `permission` covers, or an empty slice if those keys
+ * have no end.  The result may be stored in `buf`, which must hold KEY_SIZE_MAX + 1 bytes. */
 static struct slice end_of(const struct auth_permission *permission, unsigned char *buf)
 {
     if (permission->scope == GRANT_PREFIX)
@@ -41,7 +46,8 @@ static struct slice end_of(const struct auth_permission *permission, unsigned ch
     return slice_of(buf, permission->key.size + 1);
 }
 
-/* Whether the span extends at least up to `upper`, excluded; size 0: no bound. */
+/* Returns true if the key range `span` ends at or after `upper`, an exclusive bound.  An empty
+ * `upper` means "no bound", which only a span without an end reaches. */
 static bool reaches(const struct auth_span *span, struct slice upper)
 {
     unsigned char buf[KEY_SIZE_MAX + 1];
@@ -55,7 +61,9 @@ static int by_first_key(const void *a, const void *b)
     return slice_compare(x->first->key, y->first->key);
 }
 
-/* Joins the sorted spans that overlap or touch, because adjacent permissions add up. */
+/* Merges key ranges that overlap or are adjacent, in place.  The ranges must be sorted by their
+ * first keys.  After merging, a request that several permissions cover together lies in one
+ * range. */
 static void join_spans(struct auth_spans *spans)
 {
     unsigned char buf[KEY_SIZE_MAX + 1];
@@ -109,7 +117,7 @@ void auth_rights_fini(struct auth_rights *rights)
 
 /* ---- checks */
 
-/* The number of spans that begin at or before `key`. */
+/* Returns how many of the sorted key ranges in `spans` begin at or before `key`. */
 static size_t count_spans_up_to(const struct auth_spans *spans, struct slice key)
 {
     size_t n = 0;
@@ -130,7 +138,7 @@ static bool ends_after(const struct auth_span *span, struct slice key)
     return end.size == 0 || slice_compare(key, end) < 0;
 }
 
-/* The span that contains the key, or NULL. */
+/* Returns the range of allowed keys that contains `key`, or NULL if `access` to `key` is denied. */
 static const struct auth_span *find_span(const struct auth_rights *rights, enum auth_access access,
                                          struct slice key)
 {
@@ -167,7 +175,8 @@ bool auth_allows_from(const struct auth_rights *rights, enum auth_access access,
     return span != NULL;
 }
 
-/* The first span that has keys from `lower` on, or NULL. */
+/* Returns the first range in `spans` that contains a key at or after `lower`, or NULL if there is
+ * no such range. */
 static const struct auth_span *first_span_from(const struct auth_spans *spans, struct slice lower)
 {
     size_t n = count_spans_up_to(spans, lower);
@@ -176,7 +185,8 @@ static const struct auth_span *first_span_from(const struct auth_spans *spans, s
     return n < spans->n ? &spans->at[n] : NULL;
 }
 
-/* The last span that has keys before `upper` (size 0: no bound), or NULL. */
+/* Returns the last range in `spans` that contains a key before `upper`, or NULL if there is no such
+ * range.  An empty `upper` means "no bound". */
 static const struct auth_span *last_span_before(const struct auth_spans *spans, struct slice upper)
 {
     size_t n = upper.size > 0 ? count_spans_up_to(spans, upper) : spans->n;

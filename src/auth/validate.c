@@ -1,4 +1,6 @@
-/* validate.c - validation of roles and tokens, and the names of the areas. */
+/* validate.c - checks that roles, tokens and their names are well-formed.  It also has the names
+ * that the API uses for administrative areas, kinds of access and scopes, and the built-in root
+ * role. */
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
 #include <holdfast/limits.h>

@@ -1,4 +1,6 @@
-/* address.c - reads host:port, connects to it, and recognises loopback and wildcard addresses. */
+/* address.c - parses host:port, connects to such an address, and recognises loopback and wildcard
+ * addresses.  The recognition goes through getaddrinfo, so that it accepts every spelling of an IP
+ * address. */
 #include <holdfast/address.h>
 #include <holdfast/blob.h>
 #include <holdfast/tcp.h>
@@ -86,7 +88,8 @@ int address_connect(const char *host, const char *port, int timeout_s, int *look
     return connected;
 }
 
-/* Every address that the host has is of this kind. */
+/* Returns true if the callback `is` accepts every IP address that the host in `address` resolves
+ * to.  Returns false if the host cannot be resolved.  `flags` is passed to getaddrinfo. */
 static bool all_are(const char *address, int flags, bool (*is)(const struct sockaddr *))
 {
     char host[256], why[ADDRESS_WHY_MAX];

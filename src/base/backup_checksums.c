@@ -1,5 +1,6 @@
-/* backup_checksums.c - computes XXH3 and SHA-256 of a backup in one pass, and writes and verifies
- * the .sha256 file and the SHA-256 trailer of etcd's snapshots. */
+/* backup_checksums.c - computes the XXH3 and the SHA-256 of a backup in one pass.  It also writes
+ * and reads the .sha256 file next to a backup, and verifies the SHA-256 at the end of a backup that
+ * was saved through etcd's API. */
 #include <holdfast/backup_checksums.h>
 #include <holdfast/blob.h>
 #include <holdfast/hex.h>
@@ -19,7 +20,8 @@
 #include <xxhash.h>
 
 struct checksums {
-    EVP_MD_CTX *sha256; /* unlike libmd, OpenSSL uses the processor's SHA instructions */
+    /* We use OpenSSL here because, unlike libmd, it uses the processor's SHA instructions. */
+    EVP_MD_CTX *sha256;
     XXH3_state_t *xxh3;
 };
 
@@ -79,7 +81,8 @@ static int sum_name(char out[SUMS_PATH_MAX], const char *file)
     return snprintf(out, SUMS_PATH_MAX, "%s.sha256", file) < SUMS_PATH_MAX ? 0 : ENAMETOOLONG;
 }
 
-/* The permissions that fopen would give a new file.  The umask can only be read by setting it. */
+/* Returns the permissions that fopen would give a new file.  The umask can be read only by setting
+ * it, so the function sets it and then restores it. */
 static unsigned default_mode(void)
 {
     mode_t mask = umask(S_IRWXG | S_IRWXO);
@@ -113,7 +116,8 @@ int checksums_read(const char *file, char sha256[SHA256_TEXT_MAX])
     return code;
 }
 
-/* `trailer`, unless NULL, gets the file's last SHA256_SIZE bytes, which are then not hashed. */
+/* Computes the SHA-256 of a file, and returns 0 or an errno value.  If `trailer` is not NULL, the
+ * file's last SHA256_SIZE bytes are left out of the hash and copied to `trailer`. */
 static int hash_file(const char *file, char sha256[SHA256_TEXT_MAX], unsigned char *trailer)
 {
     static unsigned char bytes[256 * 1024];
@@ -139,6 +143,8 @@ int checksums_of_file(const char *file, char sha256[SHA256_TEXT_MAX])
 
 int checksums_check_trailer(const char *file)
 {
+    /* A backup is padded to a multiple of 512 bytes, so the size of the file shows whether a
+     * trailer follows. */
     enum { ALIGNMENT = 512 };
     unsigned char trailer[SHA256_SIZE] = { 0 };
     char wanted[SHA256_TEXT_MAX], found[SHA256_TEXT_MAX];

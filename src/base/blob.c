@@ -1,4 +1,5 @@
-/* blob.c - reference-counted bytes, and allocation that exits on failure. */
+/* blob.c - implements blobs, which are reference-counted bytes, and the allocation functions that
+ * exit the process when memory is exhausted. */
 #include <holdfast/blob.h>
 #include <holdfast/panic.h>
 

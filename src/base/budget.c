@@ -1,4 +1,8 @@
-/* budget.c - counts what each client holds, in red-black trees: by client and by amount. */
+/* budget.c - counts how much of a shared resource each client holds, and decides who may take more.
+ * budget.h explains the rule.
+ *
+ * Each client that holds something is in two red-black trees.  One is ordered by client, to look
+ * the client up.  The other is ordered by amount, to find the largest holder. */
 #include <holdfast/blob.h>
 #include <holdfast/budget.h>
 #include <holdfast/panic.h>
@@ -6,7 +10,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-enum { ANONYMOUS_PART = 8, OVERDRAFT_PART = 3 }; /* divisors of the limit */
+/* Anonymous clients are guaranteed 1/8 of the limit, and the overdraft is 1/3 of the limit. */
+enum { ANONYMOUS_PART = 8, OVERDRAFT_PART = 3 };
 
 struct budget_holder {
     RB_ENTRY(budget_holder) by_client, by_amount;
@@ -43,6 +48,8 @@ static struct budget_pool *pool_of(struct budget *budget, uint64_t client)
     return client & CLIENT_IDENTITY ? &budget->identities : &budget->anonymous;
 }
 
+/* Returns the limit of one pool.  Authenticated clients may use the whole limit of the budget.
+ * Anonymous clients get what the authenticated ones leave, but at least their guaranteed part. */
 static uint64_t limit_of(const struct budget *budget, const struct budget_pool *pool)
 {
     uint64_t taken = pool == &budget->anonymous ? MIN(budget->identities.used, budget->limit) : 0;
@@ -54,14 +61,17 @@ void budget_init(struct budget *budget, uint64_t limit)
     *budget = (struct budget){ .limit = limit, .mutex = PTHREAD_MUTEX_INITIALIZER };
 }
 
+/* Returns true if a client that holds `held` may take `amount` more, although that puts the pool
+ * above its `limit`.  Only a client that would have at most half as much as the largest holder
+ * may. */
 static bool may_overdraw(struct budget_pool *pool, uint64_t limit, uint64_t held, uint64_t amount)
 {
     uint64_t most = held_by(RB_MAX(budget_amounts, &pool->amounts));
     if (held + amount > most / 2)
         return false;
     pool->contested = true;
-    /* What the largest holder has above the limit does not count against the others.  And each
-     * leaves a part of the overdraft to those that hold less. */
+    /* budget_add accepts any amount, so the largest holder may be above the limit all by itself.
+     * That surplus is left out, so that it does not use up the overdraft of the other clients. */
     uint64_t used = pool->used - (most > limit ? most - limit : 0);
     return used + amount + held / 4 <= limit + limit / OVERDRAFT_PART;
 }

@@ -1,4 +1,8 @@
-/* cgroup.c - finds this process's cgroup in the mounted hierarchies, and reads its limits. */
+/* cgroup.c - finds this process's cgroup, and reads its limits.
+ *
+ * /proc/self/mountinfo says where the cgroup hierarchies are mounted, and /proc/self/cgroup gives
+ * the path of our group in each hierarchy.  The limits are files in the group's directory.  The
+ * limits of the parent directories apply too. */
 #include <holdfast/cgroup.h>
 
 #include <inttypes.h>
@@ -18,7 +22,8 @@ static FILE *open_in(const char *folder, const char *name)
     return fopen(path, "re");
 }
 
-/* The file holds a number or "max"; in cpu.max, a period follows that divides it. */
+/* Reads the limit in the file `name`.  Returns UINT64_MAX if the file is missing or says "max".
+ * The file cpu.max has two numbers, a quota and a period, and the result is their quotient. */
 static uint64_t read_limit(const char *folder, const char *name)
 {
     uint64_t limit, period = 1;
@@ -30,8 +35,9 @@ static uint64_t read_limit(const char *folder, const char *name)
     return is_number ? limit / period : UINT64_MAX;
 }
 
-/* A line is "0::/path" for version 2, and such as "4:cpu,cpuacct:/path" for version 1.
- * `label` is one of the words before the path. */
+/* Copies the path of this process's cgroup from /proc/self/cgroup to `out`.  A line of that file
+ * looks like "0::/path" for cgroups version 2, and like "4:cpu,cpuacct:/path" for version 1.  The
+ * function picks the line that has `label`, such as "0" or "cpu", as a word before the path. */
 static bool find_own_group(const char *proc, const char *label, char out[LINE_SIZE])
 {
     char line[LINE_SIZE];
@@ -51,7 +57,9 @@ static bool find_own_group(const char *proc, const char *label, char out[LINE_SI
     return found;
 }
 
-/* The mount shows the group `root`, which in a container is usually the container's own. */
+/* Returns the smallest limit of the cgroup `group` and of its ancestors that are visible under the
+ * mount point `mount`.  A mount may show only the subtree that begins at the cgroup `root`, as is
+ * usual in a container.  So `root` is removed from the front of the group's path. */
 static uint64_t limit_in_mount(const char *mount, const char *root, const char *group,
                                limit_fn *limit_in)
 {
@@ -100,7 +108,8 @@ static uint64_t memory_in(const char *folder)
 
 static uint64_t processors_in(const char *folder)
 {
-    uint64_t quota = read_limit(folder, "cpu.cfs_quota_us"); /* -1 is read as UINT64_MAX */
+    /* Cgroups version 1 writes -1 for "no quota", which read_limit returns as UINT64_MAX. */
+    uint64_t quota = read_limit(folder, "cpu.cfs_quota_us");
     uint64_t period = read_limit(folder, "cpu.cfs_period_us");
     return quota != UINT64_MAX && period > 0 ? quota / period : read_limit(folder, "cpu.max");
 }

@@ -1,4 +1,5 @@
-/* clock.c - reads the monotonic, boot, wall and thread CPU clocks. */
+/* clock.c - reads the monotonic clock, the boot clock, the wall clock and the thread's CPU time
+ * with clock_gettime. */
 #include <holdfast/clock.h>
 
 #include <time.h>
@@ -6,7 +7,8 @@
 static uint64_t read_us(clockid_t which)
 {
     struct timespec now = { 0 };
-    clock_gettime(which, &now); /* cannot fail: these clocks are always there */
+    /* The call cannot fail, because every supported system has the clocks that we pass here. */
+    clock_gettime(which, &now);
     return (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
 }
 

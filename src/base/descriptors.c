@@ -1,5 +1,5 @@
-/* descriptors.c - budgets file descriptors at startup, so that clients, however many,
- * cannot take those that the node needs to reach its peers and its disk. */
+/* descriptors.c - divides the file descriptors at start-up, so that no number of clients can take
+ * the descriptors that the node needs to reach its peers and its disk. */
 #include <holdfast/descriptors.h>
 
 #include <errno.h>
@@ -8,9 +8,14 @@
 #include <unistd.h>
 
 enum {
-    LANES_OUT = 2, /* to each peer */
-    LANES_IN = 4,  /* from each: twice that, while old connections close */
-    PLENTY = 16,   /* a share of the limit: non-members never need more of it */
+    /* A node opens two connections to each peer: one for control messages and one for bulk data. */
+    LANES_OUT = 2,
+    /* Each peer opens two connections to this node.  Allow for twice as many, because a peer may
+     * reconnect before its old connections have closed. */
+    LANES_IN = 4,
+    /* The raft port also gets 1/16 of the descriptors beyond the minimum, for connections from
+     * nodes that are not members. */
+    PLENTY = 16,
 };
 
 bool descriptors_share(uint64_t limit, uint32_t n_peers, uint32_t http_threads,
@@ -35,7 +40,8 @@ uint64_t descriptors_limit(void)
 {
     struct rlimit limit;
     if (getrlimit(RLIMIT_NOFILE, &limit) != 0)
-        return UINT64_MAX / 2; /* the kernel enforces its limit */
+        /* The limit is unknown, so assume none.  The kernel still enforces the real one. */
+        return UINT64_MAX / 2;
     if (limit.rlim_cur < limit.rlim_max) {
         struct rlimit raised = { limit.rlim_max, limit.rlim_max };
         if (setrlimit(RLIMIT_NOFILE, &raised) == 0)
@@ -47,13 +53,16 @@ uint64_t descriptors_limit(void)
 void descriptors_reserve(uint64_t n)
 {
     int highest = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, (int)n);
-    if (highest >= 0) /* after a failure the table grows on demand */
+    /* Duplicating a descriptor to the number `n` has grown the table, so the copy is no longer
+     * needed.  A failure is harmless, because the table then grows on demand. */
+    if (highest >= 0)
         close(highest);
 }
 
 void descriptors_occupy_standard(void)
 {
-    /* open returns the lowest free descriptor.  A container may have no /dev/null. */
+    /* open returns the lowest free descriptor, so it fills the gap at `fd`.  The placeholder is "/"
+     * because a container may have no /dev/null. */
     for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++)
         if (fcntl(fd, F_GETFD) < 0)
             (void)!open("/", O_PATH | O_CLOEXEC);

@@ -1,4 +1,5 @@
-/* err.c - the one table of error codes. */
+/* err.c - the table that gives each error code its name, its message and its HTTP status, and says
+ * whether a retry may succeed. */
 #include <holdfast/err.h>
 #include <holdfast/panic.h>
 

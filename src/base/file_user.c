@@ -1,4 +1,5 @@
-/* file_user.c - changes the file system user id, which Linux keeps per thread; see setfsuid(2). */
+/* file_user.c - switches the user with whose rights a thread accesses files.  Linux keeps this
+ * "file system user id" for each thread, separately from the effective user id; see setfsuid(2). */
 #include <holdfast/file_user.h>
 
 #include <errno.h>
@@ -8,7 +9,10 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-static uid_t file_user; /* 0: not set */
+/* The user that was passed to file_user_set, or 0 if that function has not been called. */
+static uid_t file_user;
+/* True if that user cannot reach the path given to file_user_set.  The threads then keep root's
+ * capability to read files and search directories, which setfsuid would drop. */
 static bool keeps_search;
 static _Thread_local unsigned suspensions;
 
@@ -39,7 +43,8 @@ static void switch_to(uid_t user)
     if (keeps_search) {
         struct capabilities own = get_capabilities();
         own.sets[0].effective |= CAP_TO_MASK(CAP_DAC_READ_SEARCH);
-        syscall(SYS_capset, &own.header, own.sets); /* if not, the next access reports EACCES */
+        /* The result is ignored.  If the call fails, the next file access reports EACCES. */
+        syscall(SYS_capset, &own.header, own.sets);
     }
     errno = code;
 }
@@ -54,6 +59,8 @@ bool file_user_set(uid_t user, gid_t group, const char *path)
     switch_to(user);
     keeps_search = lstat(path, &found) != 0 && errno == EACCES;
     switch_to(user);
+    /* setfsuid reports no errors.  Calling it with the invalid id -1 returns the current id, which
+     * shows whether the switch has worked. */
     return (uid_t)setfsuid((uid_t)-1) == user && file_user_group() == group;
 }
 

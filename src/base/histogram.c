@@ -1,17 +1,21 @@
-/* histogram.c - log-linear buckets: sixteen per power of two. */
+/* histogram.c - sorts values into log-linear buckets.  Each range from one power of two to the next
+ * is divided into 16 buckets of equal width.  So the buckets for 16 to 31 are 1 wide, those for 32
+ * to 63 are 2 wide, and so on. */
 #include <holdfast/histogram.h>
 
 static unsigned bucket_of(uint64_t value)
 {
     if (value < HISTOGRAM_STEPS)
         return (unsigned)value;
-    unsigned doubling = 63 - (unsigned)__builtin_clzll(value) - 3; /* 1 for 16..31 */
+    /* `doubling` numbers the ranges between powers of two: 1 is 16 to 31, 2 is 32 to 63, and so
+     * on. */
+    unsigned doubling = 63 - (unsigned)__builtin_clzll(value) - 3;
     if (doubling > HISTOGRAM_DOUBLINGS)
         return HISTOGRAM_BUCKETS - 1;
     return doubling * HISTOGRAM_STEPS + (unsigned)(value >> (doubling - 1) & (HISTOGRAM_STEPS - 1));
 }
 
-/* The largest value that falls into the bucket. */
+/* Returns the largest value that is counted in `bucket`. */
 static uint64_t bucket_bound(unsigned bucket)
 {
     unsigned doubling = bucket / HISTOGRAM_STEPS;

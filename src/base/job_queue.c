@@ -1,11 +1,15 @@
-/* job_queue.c - a list under a mutex, and one condition variable for all events. */
+/* job_queue.c - implements the queue as a linked list under a mutex.  One condition variable serves
+ * all events.  Each change is enclosed in begin_change and end_change, which wake the waiting
+ * threads only if the change has set an event that was not set before. */
 #include <holdfast/job_queue.h>
 
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
-#ifndef __GLIBC__ /* musl uses the clock that job_queue_init has set */
+/* musl has no pthread_cond_clockwait.  pthread_cond_timedwait does the same here, because
+ * job_queue_init sets the condition variable's clock to CLOCK_MONOTONIC. */
+#ifndef __GLIBC__
 #define pthread_cond_clockwait(cond, mutex, clock, until) pthread_cond_timedwait(cond, mutex, until)
 #endif
 
@@ -40,13 +44,16 @@ static unsigned events_of(const struct job_queue *queue)
            (queue->record_bytes > 0 ? 0u : QUEUE_DRAINED);
 }
 
+/* Locks the queue, and returns the events that are set now, which the caller passes to
+ * end_change. */
 static unsigned begin_change(struct job_queue *queue)
 {
     pthread_mutex_lock(&queue->mutex);
     return events_of(queue);
 }
 
-/* Wakes the waiting threads if the change has caused a new event, and returns whether it has. */
+/* Unlocks the queue.  If an event is set now that was not set in `before`, wakes the waiting
+ * threads and returns true. */
 static bool end_change(struct job_queue *queue, unsigned before)
 {
     bool is_new = (events_of(queue) & ~before) != 0;
@@ -123,7 +130,8 @@ size_t job_queue_add_record(struct job_queue *queue, struct slice bytes, size_t 
 {
     unsigned before = begin_change(queue);
     size_t total = queue->record_bytes + bytes.size;
-    /* Not memory_new: its panic is logged, and the log is such a queue. */
+    /* Use malloc, because memory_new would panic if memory is exhausted.  A panic writes a log
+     * line, and the log adds its lines with this very function, so it could deadlock. */
     struct job_record *record = total <= bytes_max ? malloc(sizeof *record + bytes.size) : NULL;
     if (record != NULL) {
         record->size = bytes.size;

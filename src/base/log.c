@@ -1,10 +1,13 @@
-/* log.c - one line per event, written whole to standard error.  A thread writes the lines, so that
- * a full pipe or a stalled disk blocks no other.
+/* log.c - formats log lines, and writes each in one piece to standard error.
  *
- * Standard error cannot be made non-blocking: other processes share that flag, and files ignore it.
- * A thread that logs waits until its line is written, so the log is complete after a crash and an
- * event is in it before its effects are.  But all such waits together take at most WAIT_US of a
- * second.  Beyond that, lines collect in a queue, and those that do not fit are dropped. */
+ * A full pipe or a stalled disk must not block the node.  But standard error cannot be made
+ * non-blocking, because other processes share that flag and regular files ignore it.  So a separate
+ * thread writes the lines.
+ *
+ * A thread that logs normally waits until its line is written.  That way the log is complete after
+ * a crash, and an event appears in the log before its effects are visible.  But all these waits
+ * together may take only WAIT_US in each second.  Beyond that, lines collect in a queue, and lines
+ * that do not fit into the queue are dropped. */
 #include <holdfast/log.h>
 
 #include "log_json.h"
@@ -34,7 +37,8 @@ static char node_name[80];
 
 static const char *const level_names[] = { "error", "warn", "info", "debug" };
 
-/* This line fits into the JSON writer's own buffer, so it needs no more memory there. */
+/* Reports that the JSON writer could not allocate memory.  Logging this does not fail in the same
+ * way, because the line fits into the writer's built-in buffer. */
 static void log_out_of_memory(void)
 {
     log_error("out of memory", "exit=%d", (int)EXIT_STATUS_IO);
@@ -68,8 +72,9 @@ enum log_format log_get_format(void)
 
 static bool is_journal;
 
-/* A process also inherits the variable when its standard error was redirected, so the variable
- * names the device and inode of the journal's socket (systemd.exec(5)). */
+/* systemd sets JOURNAL_STREAM to the device and inode of the journal's socket; see systemd.exec(5).
+ * A process inherits the variable even if its standard error was redirected elsewhere.  So compare
+ * the variable with the actual device and inode of standard error. */
 void log_detect_journal(void)
 {
     const char *stream = getenv("JOURNAL_STREAM");
@@ -95,14 +100,18 @@ const char *log_priority_prefix(enum log_level level)
 enum { QUEUE_BYTES_MAX = 256 * 1024, WAIT_US = 20 * 1000, SECOND_US = 1000 * 1000 };
 
 static struct {
-    struct job_queue lines; /* never destroyed: detached threads may log at any time */
+    /* This queue is never destroyed, because detached threads may log until the process ends. */
+    struct job_queue lines;
     pthread_t thread;
     atomic_bool running;
-    _Atomic uint64_t second_us, waited_us; /* when the current second began; the waits in it */
+    /* wait_briefly limits the waiting in each period of one second.  `second_us` is the start of
+     * the current period, and `waited_us` is how long threads have waited during it. */
+    _Atomic uint64_t second_us, waited_us;
     _Atomic uint64_t dropped;
 } queue;
 
-/* In one write if possible, so that lines of several processes do not mix. */
+/* Writes a line to standard error, in a single write if possible, so that the lines of several
+ * processes do not mix.  If the write fails, counts the line as dropped and returns false. */
 static bool write_line(const char *line, size_t size)
 {
     while (size > 0) {
@@ -121,6 +130,8 @@ static bool write_line(const char *line, size_t size)
     return true;
 }
 
+/* The logger thread writes the queued lines.  If lines were dropped, it reports their number once
+ * it has caught up, so that the report is not dropped too. */
 static void *run(void *arg)
 {
     uint64_t reported = 0;
@@ -144,6 +155,7 @@ static bool wait_until_drained(uint64_t timeout_us)
     return queue.running && job_queue_wait(&queue.lines, QUEUE_DRAINED, timeout_us, NULL) != 0;
 }
 
+/* Waits until the queued lines are written, but only for what is left of WAIT_US in this second. */
 static void wait_briefly(void)
 {
     uint64_t now_us = clock_monotonic_us();
@@ -155,7 +167,7 @@ static void wait_briefly(void)
     queue.waited_us += clock_monotonic_us() - now_us;
 }
 
-/* Without the thread, writes the line itself. */
+/* Passes a line to the logger thread.  If that thread is not running, writes the line directly. */
 static void queue_line(const char *text, size_t size)
 {
     if (!queue.running) {
@@ -165,7 +177,9 @@ static void queue_line(const char *text, size_t size)
     size_t queued = job_queue_add_record(&queue.lines, slice_of(text, size), QUEUE_BYTES_MAX);
     if (queued == 0)
         queue.dropped++;
-    else if (queued == size) /* no backlog */
+    /* Wait only if this is the only line in the queue.  If older lines are still there, standard
+     * error is slow, and waiting would only delay the caller. */
+    else if (queued == size)
         wait_briefly();
 }
 
@@ -183,7 +197,9 @@ void log_flush(void)
 void log_stop_thread(void)
 {
     if (!wait_until_drained(SECOND_US))
-        return; /* a blocked thread ends with the process */
+        /* The logger thread is stuck in a write, so joining it would hang.  It ends with the
+         * process. */
+        return;
     queue.running = false;
     job_queue_raise(&queue.lines, QUEUE_CLOSED);
     pthread_join(queue.thread, NULL);

@@ -1,8 +1,10 @@
-/* log_json.c - one line of the log as a JSON object.
+/* log_json.c - formats one log line as a JSON object.
  *
- * The format of the pairs says which members there are, where each value begins and ends, and which
- * are numbers.  So no value can change the type of a member or pose as another one: an id of digits
- * alone stays a string.  tests/lint/log_members.py checks that all formats agree on each type. */
+ * Each key=value pair of the line becomes a member.  The pairs are found by parsing the printf
+ * format, not the printed text.  The format shows where each value begins and ends, and whether it
+ * is a number.  So a value that contains " x=1" cannot pose as another member, and an id that
+ * happens to have only digits stays a string.  tests/lint/log_members.py checks that each member
+ * has the same type in all formats. */
 #include "log_json.h"
 
 #include <holdfast/arithmetic.h>
@@ -11,7 +13,9 @@
 #include <stdio.h>
 #include <string.h>
 
-/* A value that makes the line too long is shortened, or left out with its name. */
+/* Adds one member to the line.  If the line would exceed LOG_LINE_MAX, a string is halved until it
+ * fits.  A number that does not fit, or a string that does not fit even when empty, is left out
+ * together with its name. */
 static void put_member(struct json *line, const char *name, size_t name_size, struct slice value,
                        bool number)
 {
@@ -31,15 +35,17 @@ static void put_member(struct json *line, const char *name, size_t name_size, st
     }
 }
 
-/* The pairs of a format such as `term=%u why="%s"`. */
+/* The position of one key=value pair within a printf format such as `term=%u why="%s"`. */
 struct pair {
     const char *name;
     size_t name_size;
-    const char *value, *value_end; /* without its quotes */
+    /* The part of the format that prints the value, without the quotes around it. */
+    const char *value, *value_end;
     bool number;
-    const char *next; /* the next pair, or the end */
+    const char *next; /* The start of the next pair, or the end of the format. */
 };
 
+/* Parses the pair at the start of `format`.  Returns false if there is no complete pair. */
 static bool read_pair(const char *format, struct pair *out)
 {
     const char *equals = strchr(format, '=');
@@ -62,14 +68,16 @@ static bool read_pair(const char *format, struct pair *out)
     return true;
 }
 
-/* How many bytes the first `size` characters of `format` print.  They end between conversions. */
+/* Returns how many bytes printf would print for the first `size` characters of `format`.  That
+ * prefix must not end in the middle of a conversion such as %llu. */
 static size_t printed_size(const char *format, size_t size, va_list args)
 {
     char start[LOG_LINE_MAX];
     va_list copy;
     snprintf(start, sizeof start, "%.*s", (int)size, format);
     va_copy(copy, args);
-    /* The compiler has checked the whole format at the call of log_write. */
+    /* This format is not a literal, but it is safe.  It is a prefix of the format that the compiler
+     * has checked at the call of log_write. */
 #pragma GCC diagnostic push
 #pragma GCC diagnostic ignored "-Wformat-nonliteral"
     int printed = vsnprintf(NULL, 0, start, copy);
@@ -78,7 +86,8 @@ static size_t printed_size(const char *format, size_t size, va_list args)
     return printed > 0 ? (size_t)printed : 0;
 }
 
-/* `text` is what the format prints, and may lack its end. */
+/* Adds a member for each pair in `format`.  The values are cut out of `text`, which is the output
+ * of printf for `format` and `args`, and may be truncated. */
 static void put_pairs(struct json *line, const char *format, va_list args, struct slice text)
 {
     struct pair pair;
@@ -96,8 +105,8 @@ static void put_pairs(struct json *line, const char *format, va_list args, struc
 void log_json(struct json *line, const char *when, const char *level, const char *node,
               const char *sentence, const char *format, va_list args)
 {
-    /* Longer than a line, because put_member may halve a long value and so make room for the next.
-     */
+    /* This buffer is larger than a log line.  put_member may shorten one long value, and the values
+     * after that one then still fit into the line, so they must not be cut off here. */
     char text[2 * LOG_LINE_MAX];
     va_list copy;
     va_copy(copy, args);

@@ -1,4 +1,4 @@
-/* log_json.h - one line of the log as a JSON object. */
+/* log_json.h - formats one log line as a JSON object, for --log-format=json. */
 #ifndef BASE_LOG_JSON_H
 #define BASE_LOG_JSON_H
 
@@ -6,10 +6,13 @@
 
 #include <stdarg.h>
 
-enum { LOG_LINE_MAX = 4096 }; /* bytes, with the newline: an atomic pipe write */
+/* The maximum size of a log line in bytes, including the newline.  Linux writes this much to a pipe
+ * atomically, so the lines of several processes do not mix. */
+enum { LOG_LINE_MAX = 4096 };
 
-/* Writes {"time":..,"level":..,"node":..,"message":..} and a member for each pair, at most
- * LOG_LINE_MAX bytes.  `format` and `args` are the pairs as log_write got them. */
+/* Writes a JSON object of at most LOG_LINE_MAX bytes to `line`.  The object has the members "time",
+ * "level", "node" and "message", and one more for each key=value pair.  `format` and `args` are the
+ * printf format of the pairs and its arguments, as passed to log_write. */
 void log_json(struct json *line, const char *when, const char *level, const char *node,
               const char *sentence, const char *format, va_list args)
     __attribute__((format(printf, 6, 0)));

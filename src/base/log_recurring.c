@@ -1,8 +1,9 @@
-/* log_recurring.c - logs the end of a trouble that shows only as a series of events.
+/* log_recurring.c - logs the end of a problem that shows only as a series of events.
  *
- * A refused peer or a client that hits a limit leaves no state whose change could be logged.  Such
- * a warning is repeated, at most once a minute, while its events continue.  So after two minutes
- * without the warning, a whole minute has passed without an event. */
+ * When a peer is refused or a client hits a limit, the node keeps no state that says when the
+ * problem is over.  The code that sees these events just repeats its warning, about once a minute,
+ * while they continue.  So if a warning has not been logged for two minutes, at least a whole
+ * minute has passed without an event, and this file logs that the problem has ended. */
 #include <holdfast/clock.h>
 #include <holdfast/log.h>
 
@@ -10,12 +11,17 @@
 #include <stdatomic.h>
 #include <string.h>
 
-enum { SENTENCES_MAX = 64 }; /* more than the program has calls of log_recurring */
+/* Each sentence needs one slot, so this must exceed the number of places that call
+ * log_recurring. */
+enum { SENTENCES_MAX = 64 };
 
-/* A slot keeps its sentence for good.  There is no lock, because a signal handler may log. */
+/* One slot for each sentence that log_recurring has logged.  Slots are never freed.  They use
+ * atomics instead of a mutex, because a signal handler may log. */
 static struct {
     const char *_Atomic sentence;
-    _Atomic uint64_t logged_ms; /* 0: its end has been logged */
+    /* When the sentence was last logged.  It is reset to 0 once the end of the problem is
+     * logged. */
+    _Atomic uint64_t logged_ms;
 } slots[SENTENCES_MAX];
 
 void log_note_recurrence(const char *sentence)

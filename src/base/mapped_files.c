@@ -1,7 +1,8 @@
 /* mapped_files.c - turns a SIGBUS in a mapped file into a message and an exit status.
  *
- * The signal comes from an access to the file's memory, never from within libc's own locks, so the
- * handler may call any function. */
+ * The handler calls functions that are not async-signal-safe, such as fopen.  That is safe here,
+ * because the signal is raised by an access to the mapped file, and libc never holds one of its own
+ * locks during such an access. */
 #include <holdfast/mapped_files.h>
 #include <holdfast/panic.h>
 
@@ -16,10 +17,13 @@
 
 enum { FILE_PATH_MAX = 4096 };
 
+/* Where the signal handler jumps while this thread is in mapped_files_try.  NULL at other times. */
 static _Thread_local sigjmp_buf *trying;
 static mapped_retry_fn *_Atomic retry_write;
 
-/* The file that is mapped at `address`, and the offset in it. */
+/* Looks up `address` in /proc/self/maps.  Returns false if no file is mapped there.  Otherwise
+ * stores the file's path, the offset of the address in the file, and whether the mapping is shared
+ * and writable. */
 static bool find_file(uintptr_t address, char path[FILE_PATH_MAX], uint64_t *offset,
                       bool *is_writable)
 {
@@ -62,7 +66,9 @@ static void on_bus_error(int number, siginfo_t *info, void *context)
     if (trying != NULL)
         siglongjmp(*trying, 1);
     if (!is_found) {
-        signal(number, SIG_DFL); /* the read is repeated, and ends the process as it would have */
+        /* The fault is not in a mapped file.  After the return, the faulting instruction runs
+         * again, and the default action of SIGBUS ends the process. */
+        signal(number, SIG_DFL);
         return;
     }
     if (is_writable && !is_beyond)

@@ -1,4 +1,5 @@
-/* memory_limit.c - finds the limits on memory, and scales the budgets to them. */
+/* memory_limit.c - detects the limits on this process's memory, tunes glibc's malloc for them, and
+ * scales the sizes of buffers and queues to them. */
 #include <holdfast/memory_limit.h>
 
 #include <holdfast/cgroup.h>
@@ -12,7 +13,9 @@
 
 enum {
     MMAP_THRESHOLD = 256 * 1024,
-    KEPT_FREE_BYTES = 16 * 1024 * 1024, /* at the top of an arena */
+    /* With ample memory, malloc keeps up to this much free memory at the top of each of its heaps,
+     * instead of returning it to the kernel. */
+    KEPT_FREE_BYTES = 16 * 1024 * 1024,
 };
 
 static uint64_t limit_bytes = UINT64_MAX;
@@ -44,12 +47,18 @@ void memory_set_limit(uint64_t bytes)
 {
     limit_bytes = bytes;
 #ifdef __GLIBC__
-    /* Each thread's arena reserves 64 MiB of address space, and keeps what it has freed. */
+    /* By default, glibc gives threads their own heaps (arenas).  Each arena reserves 64 MiB of
+     * address space and keeps the memory that was freed in it.  With little memory, use only
+     * one. */
     if (bytes < MEMORY_AMPLE)
         mallopt(M_ARENA_MAX, 1);
     if (bytes < MEMORY_AMPLE / 4) {
-        mallopt(M_MMAP_THRESHOLD, MMAP_THRESHOLD); /* large blocks return to the system at once */
-    } else { /* or each batch and each page of a list would fault its memory in again */
+        /* Memory is very scarce, so allocate large blocks with mmap.  free() then returns them to
+         * the kernel at once. */
+        mallopt(M_MMAP_THRESHOLD, MMAP_THRESHOLD);
+    } else {
+        /* Keep freed blocks for reuse.  Otherwise the buffer of each batch, and of each page of a
+         * list, would be fresh memory from the kernel, and cause page faults again. */
         mallopt(M_MMAP_THRESHOLD, KEPT_FREE_BYTES / 4);
         mallopt(M_TRIM_THRESHOLD, (int)memory_budget(KEPT_FREE_BYTES));
     }
@@ -61,8 +70,8 @@ uint64_t memory_limit(void)
     return limit_bytes;
 }
 
-/* Serialized: if a sanitizer or jemalloc has replaced glibc's allocator, this call initializes
- * glibc's, which is not thread-safe. */
+/* Only one thread at a time may call malloc_trim.  If a sanitizer or jemalloc has replaced malloc,
+ * the call initializes glibc's unused allocator, and that initialization is not thread-safe. */
 void memory_trim(void)
 {
 #ifdef __GLIBC__

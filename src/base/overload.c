@@ -1,4 +1,5 @@
-/* overload.c - the limits that turn clients away, and what an operator can do about each. */
+/* overload.c - counts the clients that each limit has turned away, and holds the advice that an
+ * operator gets for each limit.  The counters are atomic, so recording a refusal takes no lock. */
 #include <holdfast/clock.h>
 #include <holdfast/log.h>
 #include <holdfast/overload.h>

@@ -1,4 +1,5 @@
-/* panic.c - logs the reason and exits immediately. */
+/* panic.c - logs a fatal error, and ends the process with _exit, so that no cleanup code runs on
+ * state that may be broken. */
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
 

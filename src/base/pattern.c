@@ -1,7 +1,13 @@
-/* pattern.c - matches keys against a pattern, without backtracking.
+/* pattern.c - matches keys against a glob pattern without backtracking (the Shift-And algorithm).
  *
- * All states that the key's bytes so far can lead to are kept as bits (the Shift-And algorithm).  A
- * literal byte moves a bit up by one, and a star lets it stay.  So each byte is read once. */
+ * State N means that the pattern's first N literal bytes have matched.  The matcher keeps one bit
+ * for each state that the bytes read so far can lead to.  A byte that equals the next literal moves
+ * a bit to the next state.  A star lets a bit also stay in its state.  So each byte of the key is
+ * read only once.
+ *
+ * For example, the pattern "a*b" has the states 0, 1 and 2, and the star is at state 1.  For the
+ * key "abb", the set of states goes from {0} to {1}, {1, 2} and {1, 2}.  The final set contains the
+ * last state, so the key matches. */
 #include <holdfast/pattern.h>
 
 #include <string.h>
@@ -25,7 +31,9 @@ void pattern_narrow(struct slice text, unsigned char buf[PATTERN_BOUNDS_SIZE], s
         at += bytes[at] == '\\';
         buf[first.size++] = bytes[at];
     }
-    buf[first.size] = '\0'; /* without a star, the range is one key */
+    /* A pattern without a star matches only one key.  The range of that key ends at the next
+     * possible key, which is the key with a NUL appended. */
+    buf[first.size] = '\0';
     struct slice end =
         at == text.size ? slice_of(buf, first.size + 1) : slice_prefix_end(first, buf + first.size);
     slice_narrow(lower, upper, first, end);

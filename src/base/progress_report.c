@@ -1,4 +1,5 @@
-/* progress_report.c - estimates and describes progress, for /status, the log and the terminal. */
+/* progress_report.c - estimates the remaining time of a long task, and formats the task's progress
+ * for /status, the log and the terminal. */
 #include <holdfast/clock.h>
 #include <holdfast/progress.h>
 #include <holdfast/text.h>
@@ -58,7 +59,9 @@ void progress_line_print(const char *text)
 {
     struct winsize size;
     line.is_shown = ioctl(STDERR_FILENO, TIOCGWINSZ, &size) == 0;
-    if (line.is_shown) /* a line that wraps could not be overwritten */
+    /* Cut the text to the width of the terminal, because "\r" cannot overwrite a line that has
+     * wrapped. */
+    if (line.is_shown)
         fprintf(stderr, "\r%.*s\033[K", size.ws_col > 0 ? size.ws_col - 1 : PROGRESS_TEXT_MAX,
                 text);
 }

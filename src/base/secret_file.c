@@ -1,5 +1,5 @@
-/* secret_file.c - reads keys and tokens, refusing files that other users can read, and writes files
- * atomically through a temporary name. */
+/* secret_file.c - reads files with keys and tokens, and refuses or repairs those that other users
+ * can access.  It also writes files atomically, through a temporary file. */
 #include <holdfast/descriptors.h>
 #include <holdfast/file_user.h>
 #include <holdfast/log.h>
@@ -19,7 +19,10 @@
 
 enum { PATH_SIZE_MAX = 4096 };
 
-/* On each mount, Kubernetes gives the pod's group access to all files of a volume. */
+/* Returns true if the file seems to be on a Kubernetes volume that is shared with the pod's group:
+ * its directory is setgid, has the same group, and gives that group full access.  Kubernetes grants
+ * the group access to all files of such a volume on each mount, so group access must be
+ * tolerated. */
 static bool is_on_group_volume(const char *path, const struct stat *about)
 {
     char copy[PATH_SIZE_MAX];
@@ -29,9 +32,11 @@ static bool is_on_group_volume(const char *path, const struct stat *about)
            (folder.st_mode & (S_ISGID | S_IRWXG)) == (S_ISGID | S_IRWXG);
 }
 
-/* Containers get their secrets on read-only mounts, by default with mode 0644 or 0444, and the
- * mount controls access.  Elsewhere a root-owned file may be group-readable, so that a non-root
- * server can read its key. */
+/* Returns true if the file's mode gives other users more access than a secret should allow.
+ *
+ * Any mode is accepted on a read-only mount.  Containers get their secrets that way, by default
+ * with mode 0644 or 0444, and only the container can see the mount.  The group may read a file that
+ * root owns, so that a server that is not root can read its key. */
 static bool others_have_access(int fd, const char *path, const struct stat *about)
 {
     struct statvfs mount;
@@ -42,7 +47,9 @@ static bool others_have_access(int fd, const char *path, const struct stat *abou
     return (about->st_mode & (about->st_uid == 0 && geteuid() != 0 ? 027 : 077)) != 0;
 }
 
-/* A file that is open to its group alone was made so on purpose, perhaps for another service. */
+/* Deals with a secret file that others may read, and returns false if the file stays unsafe.  If
+ * only the group has access, the operator probably intended that, perhaps for another service, so
+ * the function just warns.  If all users have access, the function removes that access. */
 static bool protect(int fd, const char *path, const struct stat *about)
 {
     if ((about->st_mode & S_IRWXO) == 0) {
@@ -66,7 +73,8 @@ static bool check_file(int fd, const char *path, bool may_protect, char *why)
         return reject(why, "%s is a directory, not a file", path);
     if (!others_have_access(fd, path, &about))
         return true;
-    /* Another user may have added a secret already, so a chmod alone does not make it safe. */
+    /* Refuse a file that others may write, and do not repair its mode.  Another user may already
+     * have added a token of their own to the file. */
     if ((about.st_mode & (is_on_group_volume(path, &about) ? 002 : 022)) != 0)
         return reject(why,
                       "others may write to a file with a secret; check its content, then: "
@@ -96,6 +104,8 @@ static bool read_secret(const char *path, bool may_protect, size_t max, char *ou
                         char *why)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
+    /* Our tokens and keys begin with these prefixes.  If the user passed a secret instead of a file
+     * name, the message must not repeat it. */
     if (fd < 0 && (strncmp(path, "hf_", 3) == 0 || strncmp(path, "hfk1_", 5) == 0))
         return reject(why, "expected a file name, but got a secret; a token can also be set in "
                            "HOLDFAST_TOKEN");
@@ -140,7 +150,9 @@ bool file_is_replaceable(const char *path, char *why)
 {
     struct stat found;
     if (lstat(path, &found) != 0 || S_ISREG(found.st_mode))
-        return true; /* if the path cannot be examined, writing to it reports the reason */
+        /* If lstat failed for a reason other than a missing file, the caller's write will fail too,
+         * and report that reason. */
+        return true;
     const char *kind = S_ISLNK(found.st_mode)    ? "a symbolic link"
                        : S_ISDIR(found.st_mode)  ? "a directory"
                        : S_ISFIFO(found.st_mode) ? "a pipe"
@@ -166,7 +178,8 @@ bool file_write_whole(const char *path, const void *data, size_t size, unsigned 
         descriptors_write_all(fd, data, size) == size && fchmod(fd, mode) == 0 && fsync(fd) == 0;
     int error = errno;
     close(fd);
-    /* link() refuses an existing name, rename() replaces it. */
+    /* Give the temporary file its final name.  rename() replaces an existing file, whereas link()
+     * fails with EEXIST. */
     if (ok && (replace ? rename(draft, path) : link(draft, path)) != 0) {
         ok = false;
         error = errno;
@@ -177,7 +190,8 @@ bool file_write_whole(const char *path, const void *data, size_t size, unsigned 
         return reject(why, "%s already exists and was not changed", path);
     if (!ok)
         return reject(why, "cannot write %s: %s", path, strerror(error));
-    file_sync_directory(path); /* not all file systems can */
+    /* Ignore a failure, because some file systems cannot sync a directory. */
+    file_sync_directory(path);
     return true;
 }
 
@@ -186,5 +200,6 @@ void secret_output(FILE *out)
     struct stat about;
     int fd = fileno(out);
     if (fd >= 0 && fstat(fd, &about) == 0 && S_ISREG(about.st_mode))
-        (void)fchmod(fd, about.st_mode & S_IRWXU); /* may fail if another user owns it */
+        /* Ignore a failure, which happens if the file belongs to another user. */
+        (void)fchmod(fd, about.st_mode & S_IRWXU);
 }

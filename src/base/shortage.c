@@ -1,4 +1,5 @@
-/* shortage.c - finds out why space is short, and describes the cause. */
+/* shortage.c - finds out why a file could not be created or extended, and holds the description and
+ * the remedy for each cause. */
 #include <holdfast/shortage.h>
 
 #include <errno.h>
@@ -21,8 +22,11 @@ static const struct {
     [SHORTAGE_MAP] = { "the data does not fit into the map", "raise --state-map-size" },
 };
 
-/* Asks the nearest directory that exists.  A file system without a limit reports no inodes at all,
- * and a full XFS reports no free ones. */
+/* Returns true if the file system of `path` has free blocks but no free inodes.  `path` may not
+ * exist, so the function asks the nearest ancestor that does.
+ *
+ * Two cases only look like a lack of inodes.  A file system without a limit on inodes reports a
+ * total of 0.  And XFS reports no free inodes whenever it has no free blocks. */
 static bool lacks_inodes(const char *path)
 {
     char nearest[PATH_MAX];

@@ -1,4 +1,5 @@
-/* slice.c - compares and parses borrowed bytes.  It calls no other module. */
+/* slice.c - compares slices (borrowed bytes), parses numbers in them, and computes ranges of keys.
+ * This file calls no other module, so any code can link it. */
 #include <holdfast/blob.h>
 
 #include <string.h>

@@ -1,4 +1,5 @@
-/* tcp.c - sets the options of TCP sockets.  libholdfast has a copy, so it uses only libc. */
+/* tcp.c - sets the options of TCP sockets.  This file is also compiled into the client library
+ * libholdfast, so it may use only libc. */
 #include <holdfast/tcp.h>
 
 #include <netinet/in.h>
@@ -6,7 +7,7 @@
 #include <sys/socket.h>
 
 #ifndef TCP_RTO_MAX_MS
-#define TCP_RTO_MAX_MS 44 /* since Linux 6.15 */
+#define TCP_RTO_MAX_MS 44 /* Linux has this option since 6.15, and older headers lack it. */
 #endif
 
 enum { LINUX_RTO_MAX_MS = 120 * 1000 };
@@ -18,10 +19,12 @@ static void set_option(int fd, int level, int name, int value)
 
 static void set_common_options(int fd)
 {
-    /* Without it a second small write waits 40 ms for a delayed acknowledgement. */
+    /* Turn off Nagle's algorithm.  It would hold back a second small write for 40 ms, until the
+     * delayed acknowledgement of the first arrives. */
     set_option(fd, IPPROTO_TCP, TCP_NODELAY, 1);
 #ifdef TCP_KEEPIDLE
-    /* An unanswered probe is repeated every second, so a lossy link does not end a connection. */
+    /* Repeat an unanswered keepalive probe every second until TCP_SILENCE_MS has passed.  With that
+     * many probes, a few lost packets do not end the connection. */
     set_option(fd, IPPROTO_TCP, TCP_KEEPIDLE, TCP_PROBE_MS / 1000);
     set_option(fd, IPPROTO_TCP, TCP_KEEPINTVL, 1);
     set_option(fd, IPPROTO_TCP, TCP_KEEPCNT, (TCP_SILENCE_MS - TCP_PROBE_MS) / 1000);
@@ -37,17 +40,19 @@ void tcp_setup_client(int fd)
 #endif
 }
 
-#ifdef __linux__ /* only the server has the rest */
+#ifdef __linux__ /* Only the server needs the remaining functions, and it runs only on Linux. */
 void tcp_setup_listener(int fd)
 {
     set_common_options(fd);
-    /* While a client does not read, the kernel sends window probes instead of keepalives, and
-     * doubles their interval up to this limit. */
+    /* While a client does not read, the kernel sends it zero-window probes instead of keepalive
+     * probes, and doubles their interval each time.  Cap that interval at TCP_PROBE_MS, so that a
+     * client that vanishes in this state is noticed as quickly as an idle one. */
     set_option(fd, IPPROTO_TCP, TCP_RTO_MAX_MS, TCP_PROBE_MS);
 }
 
-/* The kernel discards the unsent data of a closed socket once that interval has reached its limit.
- * A slow reader would lose the end of its response. */
+/* Restores the default cap on the interval of zero-window probes, which tcp_setup_listener has
+ * lowered.  After close(), the kernel discards the unsent data as soon as that interval reaches the
+ * cap.  With the low cap, a slow reader would lose the end of its response. */
 void tcp_prepare_close(int fd)
 {
     set_option(fd, IPPROTO_TCP, TCP_RTO_MAX_MS, LINUX_RTO_MAX_MS);

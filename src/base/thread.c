@@ -1,4 +1,5 @@
-/* thread.c - starts named threads with signals blocked, so that only the main loop gets them. */
+/* thread.c - starts named threads with signals blocked, so that only the main thread receives
+ * signals.  A new thread inherits its creator's mask, so the mask is set around pthread_create. */
 #include <holdfast/thread.h>
 
 #include <signal.h>
@@ -7,7 +8,8 @@ bool thread_start(pthread_t *thread, const char *name, void *(*run)(void *arg), 
 {
     sigset_t all, before;
     sigfillset(&all);
-    /* A fault that is blocked ends the process without running its handler. */
+    /* Leave the signals for faults unblocked.  If a thread causes a fault whose signal is blocked,
+     * the kernel kills the process without running the signal's handler. */
     sigdelset(&all, SIGBUS);
     sigdelset(&all, SIGSEGV);
     sigdelset(&all, SIGFPE);

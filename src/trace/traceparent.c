@@ -1,5 +1,8 @@
-/* traceparent.c - the header `traceparent` of W3C Trace Context: version-trace-span-flags, in
- * lower-case hexadecimal digits. */
+/* traceparent.c - parses and formats the `traceparent` header of W3C Trace Context.  The value has
+ * four fields of lower-case hexadecimal digits: the version, the trace id, the span id and the
+ * flags.  For example:
+ *
+ *     00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01 */
 #include <holdfast/blob.h>
 #include <holdfast/hex.h>
 #include <holdfast/trace.h>
@@ -9,7 +12,9 @@
 
 static bool read_hex(const char *text, unsigned char *out, size_t size)
 {
-    bool zero_id = size > 1 && strspn(text, "0") >= 2 * size; /* ids of zeros are invalid */
+    /* The standard forbids a trace id or span id of all zeros.  The version and the flags, which
+     * have one byte each, may be zero. */
+    bool zero_id = size > 1 && strspn(text, "0") >= 2 * size;
     return hex_decode(slice_of(text, 2 * size), out, size) && !zero_id;
 }
 
@@ -22,7 +27,8 @@ bool trace_parse(const char *header, struct trace_context *out)
         !read_hex(header + 3, out->trace, 16) || !read_hex(header + 36, out->span, 8) ||
         !read_hex(header + 53, &flags, 1))
         return false;
-    /* Later versions may add fields after another dash. */
+    /* Version 0 must end after the flags.  A later version may add fields after another dash, which
+     * we ignore. */
     if (size > TRACE_PARENT_SIZE && (version == 0 || header[TRACE_PARENT_SIZE] != '-'))
         return false;
     out->sampled = (flags & 1) != 0;

@@ -1,5 +1,6 @@
-/* tracer.c - samples requests and exports their spans.  Spans wait in a queue; the tracer's
- * thread takes them once a second, or when the queue is half full. */
+/* tracer.c - chooses the requests to trace, and exports their spans to the collector.  Finished
+ * spans wait in a queue.  The tracer's thread sends them once a second, or earlier if the queue is
+ * half full. */
 
 #include <holdfast/address.h>
 #include <holdfast/blob.h>
@@ -22,7 +23,9 @@
 enum {
     QUEUE_BYTES_MAX = 4096 * sizeof(struct trace_span),
     EVERY_US = 1000 * 1000,
-    CONNECT_TIMEOUT_MS = 30 * 1000, /* includes the lookup, which may pass dead name servers */
+    /* This timeout is long because it includes the name lookup, which may have to wait for dead
+     * name servers before it reaches a working one. */
+    CONNECT_TIMEOUT_MS = 30 * 1000,
     SILENCE_MAX_S = 5,
     LAST_TIMEOUT_MS = 1000,
     LOG_AGAIN_MS = 60 * 1000,
@@ -33,14 +36,19 @@ struct tracer {
     uint32_t per_million;
     pthread_t thread;
     struct job_queue spans;
-    _Atomic uint64_t stop_ms; /* exports are aborted from this time on; 0: not stopping */
+    /* tracer_free sets this deadline, after which a running export is aborted.  It is 0 until
+     * then. */
+    _Atomic uint64_t stop_ms;
     _Atomic uint64_t exported, dropped;
-    uint64_t logged_ms; /* used only by the thread */
+    /* When a failed export was last logged.  Only the tracer's thread uses this field. */
+    uint64_t logged_ms;
 };
 
-/* ---- OTLP/HTTP JSON: the message ExportTraceServiceRequest.  Times are wall-clock times here. */
+/* ---- Writing OTLP's message ExportTraceServiceRequest as JSON.  tracer_add has already converted
+ * the times of these spans to wall-clock times. */
 
-enum { KIND_INTERNAL = 1, KIND_SERVER = 2, STATUS_ERROR = 2 }; /* of the protocol */
+/* These are values of the enums SpanKind and StatusCode in OpenTelemetry's protocol. */
+enum { KIND_INTERNAL = 1, KIND_SERVER = 2, STATUS_ERROR = 2 };
 
 static void write_id(struct json *out, const char *name, const unsigned char *id, size_t size)
 {
@@ -49,7 +57,8 @@ static void write_id(struct json *out, const char *name, const unsigned char *id
     json_text(out, name, text);
 }
 
-/* 64-bit numbers are strings in protobuf's JSON. */
+/* Writes a time in nanoseconds.  The number is written as a string, because protobuf's JSON mapping
+ * represents 64-bit integers that way. */
 static void write_time(struct json *out, const char *name, uint64_t us)
 {
     char text[32];
@@ -131,6 +140,8 @@ static size_t discard(char *data, size_t size, size_t n, void *arg)
     return size * n;
 }
 
+/* libcurl calls this regularly during a transfer, and aborts the transfer if the result is not
+ * 0. */
 static int is_out_of_time(void *arg, curl_off_t a, curl_off_t b, curl_off_t c, curl_off_t d)
 {
     struct tracer *tracer = arg;
@@ -145,13 +156,15 @@ static bool is_on_this_machine(const char *url)
     require_memory(parsed != NULL);
     if (curl_url_set(parsed, CURLUPART_URL, url, 0) == CURLUE_OK &&
         curl_url_get(parsed, CURLUPART_HOST, &host, 0) == CURLUE_OK)
-        snprintf(address, sizeof address, "%s:1", host); /* the port does not matter */
+        /* address_is_loopback expects host:port, so append an arbitrary port. */
+        snprintf(address, sizeof address, "%s:1", host);
     curl_free(host);
     curl_url_cleanup(parsed);
     return address[0] != '\0' && address_is_loopback(address, false);
 }
 
-/* NULL: the collector has them. */
+/* Posts `body` to the collector.  Returns NULL on success, and otherwise the reason for the
+ * failure, which may be stored in `why`.  `last` is true at shutdown, and sets a short timeout. */
 static const char *post(struct tracer *tracer, struct slice body, bool last, char why[64])
 {
     CURL *curl = curl_easy_init();
@@ -159,7 +172,9 @@ static const char *post(struct tracer *tracer, struct slice body, bool last, cha
     require_memory(curl != NULL && headers != NULL);
     long status = 0;
     curl_easy_setopt(curl, CURLOPT_URL, tracer->url);
-    if (is_on_this_machine(tracer->url)) /* the proxy in http_proxy could not reach it */
+    /* Ignore the variable http_proxy for a collector on this machine, because a proxy elsewhere
+     * could not reach our loopback address. */
+    if (is_on_this_machine(tracer->url))
         curl_easy_setopt(curl, CURLOPT_PROXY, "");
     curl_easy_setopt(curl, CURLOPT_POSTFIELDS, body.data);
     curl_easy_setopt(curl, CURLOPT_POSTFIELDSIZE, (long)body.size);
@@ -240,7 +255,8 @@ void tracer_free(struct tracer *tracer)
 {
     if (tracer == NULL)
         return;
-    tracer->stop_ms = clock_monotonic_ms() + 2 * LAST_TIMEOUT_MS; /* for two exports */
+    /* Allow time for two exports: one that may be running now, and the final one. */
+    tracer->stop_ms = clock_monotonic_ms() + 2 * LAST_TIMEOUT_MS;
     job_queue_raise(&tracer->spans, QUEUE_CLOSED);
     pthread_join(tracer->thread, NULL);
     job_queue_fini(&tracer->spans);
@@ -249,7 +265,8 @@ void tracer_free(struct tracer *tracer)
     free(tracer);
 }
 
-/* Called for every request, so a system call would be too expensive. */
+/* Returns a pseudo-random number below one million.  This runs for every request, where a system
+ * call would be too expensive.  So each thread has a linear congruential generator, seeded once. */
 static uint32_t random_per_million(void)
 {
     static _Thread_local uint64_t state;

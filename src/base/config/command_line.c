@@ -1,5 +1,5 @@
-/* command_line.c - the steps common to all commands: --help, usage errors, counting arguments, and
- * the exit status. */
+/* command_line.c - the steps that all subcommands share: printing --help, reporting usage errors,
+ * checking the number of arguments, and choosing the exit status. */
 #include <holdfast/command_line.h>
 
 #include <holdfast/log.h>
@@ -9,13 +9,16 @@
 #include <stdarg.h>
 #include <string.h>
 
-enum { FAILURE_MAX = 4096 }; /* no line of the log is longer */
+/* A longer message would be cut off anyway, because a log line has at most this many bytes. */
+enum { FAILURE_MAX = 4096 };
 
 int command_fail(int status, const char *format, ...)
 {
     va_list args;
     va_start(args, format);
-    if (log_get_format() == LOG_FORMAT_JSON) { /* only the server selects this format */
+    /* Only the server selects JSON logs, so this failure is one of a node's start.  Report it as a
+     * log line, to keep standard error valid JSON. */
+    if (log_get_format() == LOG_FORMAT_JSON) {
         char why[FAILURE_MAX];
         vsnprintf(why, sizeof why, format, args);
         log_error("this node cannot start", "why=\"%s\"", why);

@@ -1,4 +1,7 @@
-/* flags.c - reads the flags of a table, and prints them. */
+/* flags.c - parses a command line against a table of flags, and prints the table for --help.
+ *
+ * Many users know etcdctl.  So an unknown flag is looked up among etcdctl's flags, and the error
+ * message names our equivalent. */
 #include <holdfast/blob.h>
 #include <holdfast/command_line.h>
 #include <holdfast/panic.h>
@@ -63,7 +66,8 @@ bool flag_choice(const struct flag *flag, const char *text, void *at, char *why)
 
 /* ---- names */
 
-/* The next flag of `groups` at or after `flag`, or NULL. */
+/* Returns the first row at or after `flag` that belongs to one of `groups`, or NULL at the end of
+ * the table.  If `groups` is 0, every row qualifies. */
 static const struct flag *next_of(const struct flag *flag, unsigned groups)
 {
     while (flag->name != NULL && groups != 0 && (flag->groups & groups) == 0)
@@ -85,7 +89,9 @@ bool flags_list_has(const char *names, const char *name)
     return false;
 }
 
-/* The names that a flag of etcdctl or of a related command may mean, or NULL. */
+/* Users often type a flag of etcdctl, or of another of our subcommands.  For such a flag `name`,
+ * returns the names of our flags that may be meant, separated by spaces.  Returns NULL for any
+ * other name. */
 static const char *translate(const char *name, size_t size)
 {
     static const char *const names[][2] = {
@@ -109,11 +115,14 @@ static const char *translate(const char *name, size_t size)
     return NULL;
 }
 
-/* For flags of etcdctl that no flag of the same command replaces; or NULL. */
+/* Some flags of etcdctl have no equivalent flag in our subcommand.  For such a flag `name`, returns
+ * advice on what to do instead.  Returns NULL for any other name. */
 static const char *advice_for(const char *command, const char *name)
 {
     static const struct {
-        const char *commands, *names, *advice; /* no commands: all */
+        /* `commands` and `names` are lists of words.  If `commands` is NULL, the row applies to
+         * every subcommand. */
+        const char *commands, *names, *advice;
     } rows[] = {
         { "get", "prefix keys-only limit order sort-by", "use: holdfast list PREFIX" },
         { "get", "from-key", "use: holdfast list --start=KEY" },
@@ -162,7 +171,9 @@ const struct flag *flags_find(const struct flag *flags, unsigned groups, const c
         found = flag;
         n++;
     }
-    /* Shortened, unless it has a meaning of its own: --to is not --token-file. */
+    /* No flag has exactly this name, so accept it as an abbreviation if exactly one flag begins
+     * with it.  A name that is itself a flag elsewhere is never an abbreviation: a user who types
+     * --to does not mean --token-file. */
     return n == 1 && !found->needs_full_name && translate(name, size) == NULL ? found : NULL;
 }
 
@@ -202,7 +213,8 @@ static enum flags_end unknown(const struct flag *flags, unsigned groups, const c
     return FLAGS_INVALID;
 }
 
-/* "-" and negative numbers, too. */
+/* Returns true if `word` is a positional argument, not a flag.  A lone "-" and negative numbers
+ * such as -5 or -.5 are arguments, although they begin with a dash. */
 static bool is_argument(const char *word)
 {
     const char *digit = word + 1 + (word[0] == '-' && word[1] == '.');
@@ -242,7 +254,9 @@ enum flags_end flags_read(const struct flag *flags, unsigned groups, int *argc, 
             return unknown(flags, groups, command, argv[i], why);
         if (value == NULL && flag->argument == NULL)
             value = "true";
-        /* etcdctl's --prefix takes no value, so the next flag must not become one. */
+        /* Take the value from the next word, unless that word is a flag.  For example, etcdctl's
+         * --prefix takes no value, so its users may type "--prefix --count".  That must be an
+         * error, and not set the prefix to "--count". */
         if (value == NULL && ++i < *argc && !is_flag(flags, groups, argv[i]))
             value = argv[i];
         if (value == NULL) {
@@ -255,7 +269,8 @@ enum flags_end flags_read(const struct flag *flags, unsigned groups, int *argc, 
             return FLAGS_INVALID;
         }
     }
-    for (i++; i < *argc; i++) /* after -- */
+    /* All words after "--" are arguments, even if they begin with a dash. */
+    for (i++; i < *argc; i++)
         argv[n++] = argv[i];
     if (n < *argc)
         argv[n] = NULL;

@@ -1,5 +1,5 @@
-/* settings.c - splits a configuration file into `name = value` lines.  The caller knows the
- * names. */
+/* settings.c - splits a configuration file into `name = value` lines, and passes each to a
+ * callback.  The callback decides which names and values are valid. */
 #include <holdfast/settings.h>
 #include <holdfast/values.h>
 
@@ -8,7 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Strips the comment and surrounding whitespace; a # within a word belongs to the word. */
+/* Removes the comment and the surrounding whitespace from `line`, in place.  A # begins a comment
+ * only at the start of a word, so a value may contain one. */
 static char *trim(char *line)
 {
     for (char *c = line; *c != '\0'; c++) {

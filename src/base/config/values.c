@@ -1,4 +1,5 @@
-/* values.c - parses durations, sizes, names and addresses, for any option. */
+/* values.c - parses the durations, sizes, names and addresses in flags and configuration files.
+ * All options use these parsers, so they share one syntax and one set of error messages. */
 #include <holdfast/values.h>
 
 #include <holdfast/address.h>
@@ -22,7 +23,8 @@ bool reject(char *why, const char *format, ...)
 
 enum { MILLION = 1000 * 1000 };
 
-/* Takes decimal digits off the front of *text. False: there are none, or too many. */
+/* Parses the decimal digits at the start of *text, and advances *text past them.  Returns false if
+ * there is no digit, or the number overflows. */
 static bool take_number(const char **text, uint64_t *number)
 {
     struct slice digits = slice_of(*text, strspn(*text, "0123456789"));
@@ -30,7 +32,8 @@ static bool take_number(const char **text, uint64_t *number)
     return slice_number(digits, number);
 }
 
-/* Powers of 1024, however they are written: K, Ki, KB or KiB.  0: there is no such unit. */
+/* Returns the number of bytes in `unit`, or 0 if the unit is unknown.  All units are powers of
+ * 1024, so K, Ki, KB and KiB are the same. */
 static uint64_t size_factor(const char *unit)
 {
     static const char prefixes[] = "KMGT";
@@ -79,7 +82,9 @@ bool value_duration_range(const char *text, uint64_t min_ms, uint64_t max_ms, ui
     size_t size = strcspn(text, "-");
     const char *high = text + size + (text[size] == '-'), *unit = high + strspn(high, number);
     if (strspn(text, number) < size || strpbrk(unit, number) != NULL)
-        unit = ""; /* only "150-300ms" has one unit for both */
+        /* In "150-300ms", the first number borrows the unit of the second.  It borrows nothing if
+         * it has a unit of its own, or if the second duration has several units, as in "1m30s". */
+        unit = "";
     if (snprintf(low, sizeof low, "%.*s%s", (int)size, text, unit) >= (int)sizeof low ||
         !text_read_duration(slice_text(low), low_ms) ||
         !text_read_duration(slice_text(high), high_ms)) {
@@ -112,7 +117,9 @@ bool value_count(const char *text, uint64_t min, uint64_t max, uint64_t *count, 
     return number_within(text, *count, min, max, why);
 }
 
-/* Takes ".5" off the front of *text, if it is there.  Up to six digits count. */
+/* If *text begins with a decimal fraction such as ".5", advances *text past it, and returns the
+ * fraction in millionths.  Digits after the sixth are ignored.  Returns 0 if there is no
+ * fraction. */
 static uint64_t take_millionths(const char **text)
 {
     uint64_t millionths = 0;
@@ -123,7 +130,7 @@ static uint64_t take_millionths(const char **text)
     return millionths;
 }
 
-/* In the largest unit that keeps the number whole. */
+/* Formats `bytes` in the largest unit that gives a whole number, so that the text is exact. */
 static void print_size(uint64_t bytes, char out[32])
 {
     static const char *const units[] = { "", "KiB", "MiB", "GiB", "TiB" };
@@ -209,7 +216,8 @@ bool value_address(const char *text, char out[ADDRESS_MAX + 1], char *why)
     return true;
 }
 
-/* Copies the next word before a comma, without the blanks around it. */
+/* Copies the text up to the next comma to `out`, without the blanks around it, and advances *text
+ * past the comma.  Returns the length of the copy, which is truncated to fit into `size`. */
 static size_t take_word(const char **text, char *out, size_t size)
 {
     const char *begin = *text + strspn(*text, " \t");
@@ -276,7 +284,9 @@ bool value_discover(const char *text, struct discover_source *out, char *why)
 const char *nearest_word(const char *word, const char *const *words, size_t n)
 {
     const char *nearest = NULL;
-    size_t best = (strlen(word) + 2) / 4; /* a greater distance is not a typo */
+    /* Allow about one edit for every four letters.  A word that differs more is probably no
+     * typo. */
+    size_t best = (strlen(word) + 2) / 4;
     for (size_t i = 0; i < n; i++) {
         size_t distance = text_distance(slice_text(word), slice_text(words[i]));
         if (distance <= best && (nearest == NULL || distance < best)) {

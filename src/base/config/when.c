@@ -1,4 +1,7 @@
-/* when.c - reads revisions, times and ages. */
+/* when.c - parses a point in the history: a revision, a time in the format of RFC 3339, or an age.
+ *
+ * Each take_* function parses one part of a time at *at, and advances *at past that part.  It
+ * returns false if the part is malformed. */
 #include <holdfast/when.h>
 
 #include <holdfast/text.h>
@@ -12,7 +15,8 @@
 
 enum { WHEN_TEXT_MAX = 64 };
 
-/* Takes exactly `digits` digits off the front of *at. */
+/* Parses a number of exactly `digits` digits at *at, and advances *at.  Returns false if a digit is
+ * missing, or the number is outside the range from `min` to `max`. */
 static bool take_field(const char **at, int digits, int min, int max, int *out)
 {
     for (*out = 0; digits > 0; digits--) {
@@ -30,7 +34,7 @@ static bool take_one_of(const char **at, const char *characters)
     return found;
 }
 
-/* "2026-12-25", as days since 1970. */
+/* Parses a date such as "2026-12-25" into the number of days since 1970. */
 static bool take_date(const char **at, int64_t *days)
 {
     int year, month, day;
@@ -40,10 +44,12 @@ static bool take_date(const char **at, int64_t *days)
         return false;
     struct tm date = { .tm_year = year - 1900, .tm_mon = month - 1, .tm_mday = day };
     *days = timegm(&date) / (24 * 3600);
-    return date.tm_mday == day; /* timegm turns February 30 into a day of March */
+    /* Reject a day that the month does not have.  timegm has normalized such a date, for example
+     * from February 30 to March 2, so tm_mday has changed. */
+    return date.tm_mday == day;
 }
 
-/* "09:30", in minutes. */
+/* Parses hours and minutes, such as "09:30", into the minutes since midnight. */
 static bool take_minutes(const char **at, int *minutes)
 {
     int hours;
@@ -54,7 +60,8 @@ static bool take_minutes(const char **at, int *minutes)
     return true;
 }
 
-/* "07" or "07.25", rounded down to milliseconds. */
+/* Parses seconds with an optional fraction, such as "07" or "07.25", into milliseconds.  The result
+ * is rounded down. */
 static bool take_seconds(const char **at, int *ms)
 {
     if (!take_field(at, 2, 0, 60, ms))
@@ -68,7 +75,8 @@ static bool take_seconds(const char **at, int *ms)
     return *at > first;
 }
 
-/* "05:30", "0530" as from date +%z, or "05" as from PostgreSQL, in minutes. */
+/* Parses the offset of a time zone, after its sign, into minutes.  It accepts "05:30", "0530" as
+ * `date +%z` prints it, and "05" as PostgreSQL prints it. */
 static bool take_offset(const char **at, int *minutes)
 {
     int hours;
@@ -80,7 +88,8 @@ static bool take_offset(const char **at, int *minutes)
     return true;
 }
 
-/* In minutes ahead of UTC.  A space is a plus sign that was not escaped in a URL. */
+/* Parses a time zone, such as "Z" or "+05:30", into the minutes ahead of UTC.  A space counts as a
+ * plus sign, because an unescaped '+' in a URL's query is decoded as a space. */
 static bool take_zone(const char **at, int *minutes)
 {
     int sign = **at == '-' ? -1 : 1;
@@ -106,7 +115,8 @@ bool when_parse(struct slice text, struct when *out, char *why)
 {
     char word[WHEN_TEXT_MAX + 1];
     size_t size = text.size < WHEN_TEXT_MAX ? text.size : WHEN_TEXT_MAX;
-    for (size_t i = 0; i < size; i++) { /* the message repeats it */
+    /* Replace unprintable bytes, because the error message quotes `word`. */
+    for (size_t i = 0; i < size; i++) {
         char c = ((const char *)text.data)[i];
         word[i] = c >= ' ' && c <= '~' ? c : '?';
     }

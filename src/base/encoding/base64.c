@@ -1,4 +1,5 @@
-/* base64.c - encodes and strictly decodes base64, in the standard and the URL-safe alphabet. */
+/* base64.c - encodes and decodes base64, in the standard and the URL-safe alphabet.  Each group of
+ * three bytes becomes four characters of six bits. */
 #include <holdfast/base64.h>
 
 #include <stdint.h>
@@ -71,12 +72,15 @@ bool base64_decode(enum base64_kind kind, struct slice text, unsigned char *out,
         group = group << 6 | (uint32_t)digit;
         if (i % 4 == 0)
             continue;
-        unsigned spare =
-            6 - 2 * (unsigned)(i % 4); /* bits of the group that belong to the next byte */
+        /* The top 8 bits in `group` are a complete byte.  The `spare` bits below them belong to the
+         * next byte. */
+        unsigned spare = 6 - 2 * (unsigned)(i % 4);
         out[used++] = (unsigned char)(group >> spare);
         group &= (1u << spare) - 1;
     }
-    if (group != 0) /* spare bits must be zero, or two texts would mean one value */
+    /* The unused bits of the last character must be zero.  Otherwise several texts would decode to
+     * the same bytes. */
+    if (group != 0)
         return false;
     *size = used;
     return true;

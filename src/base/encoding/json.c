@@ -1,5 +1,6 @@
-/* json.c - the JSON writer.  Every response passes through it, so it writes numbers and strings
- * itself: 64-bit numbers stay exact, strings are copied in runs. */
+/* json.c - the JSON writer.  Every response passes through it, so it must be fast.  It formats
+ * numbers itself, which keeps 64-bit numbers exact.  It copies each stretch of a string that needs
+ * no escaping with one memcpy. */
 #include <holdfast/json.h>
 
 #include <holdfast/base64.h>
@@ -38,7 +39,8 @@ static void print_out_of_memory(void)
     fputs("holdfast: out of memory\n", stderr);
 }
 
-/* The log is built on this writer, so the writer cannot call panic(). */
+/* The function that reports a failed allocation.  This file cannot call panic(), because panic
+ * writes to the log, and the log uses this JSON writer. */
 static void (*report_out_of_memory)(void) = print_out_of_memory;
 
 void json_on_out_of_memory(void (*report)(void))
@@ -60,7 +62,8 @@ static __attribute__((noinline)) void grow(struct json *json, size_t more)
         memcpy(json->data, json->small, json->size);
 }
 
-/* Returns where the next `more` bytes may be written. */
+/* Makes room for `more` bytes at the end of the buffer, and returns the address of that room.  The
+ * caller writes the bytes and updates json->size. */
 static char *reserve(struct json *json, size_t more)
 {
     if (json->capacity - json->size < more)
@@ -82,8 +85,9 @@ static void append_char(struct json *json, char c)
     json->size++;
 }
 
-/* Writes the comma and member name before a value.  Returns space for `more` bytes; pass the end of
- * the written bytes to end_at. */
+/* Writes the comma and the member name that precede a value, and makes room for `more` bytes.
+ * Returns the address at which the caller writes the value.  Afterwards the caller must pass the
+ * end of the value to end_at. */
 static char *begin_value(struct json *json, const char *name, size_t more)
 {
     size_t size = name != NULL ? strlen(name) : 0;
@@ -180,8 +184,12 @@ static bool is_plain(unsigned char c)
     return c >= 0x20 && c < 0x80 && c != '"' && c != '\\';
 }
 
-/* Sixteen bytes at a time.  As signed numbers, those above ASCII are below the space.  Flipping
- * bit 1 swaps the space with the quote, so one comparison finds all but the backslash. */
+/* Checks 16 bytes at a time with vector instructions, and the remaining bytes one by one.
+ *
+ * One comparison finds control characters, the quote and non-ASCII bytes together.  As signed
+ * numbers, non-ASCII bytes are negative, and so are less than the space (0x20).  XOR with 2 swaps
+ * the quote (0x22) with the space, and keeps control characters below 0x20.  So (c ^ 2) <= ' '
+ * holds for exactly these bytes.  Only the backslash needs a second comparison. */
 size_t json_plain_prefix(const unsigned char *bytes, size_t size)
 {
     signed char __attribute__((vector_size(16))) block;
@@ -220,10 +228,10 @@ static void append_escape(struct json *json, unsigned char c)
     }
 }
 
-/* The inside of a string, of valid UTF-8. */
+/* Appends text to an open JSON string, with escapes where needed.  The text must be valid UTF-8. */
 static void append_utf8(struct json *json, const unsigned char *from, size_t size)
 {
-    size_t run = 0; /* start of the bytes that need no escape */
+    size_t run = 0; /* The index of the first byte that has not been appended yet. */
 
     reserve(json, size + 1);
     for (size_t i = 0; i < size; i++) {
@@ -239,7 +247,8 @@ static void append_utf8(struct json *json, const unsigned char *from, size_t siz
     append(json, from + run, size - run);
 }
 
-/* Writes the plain bytes at the front of a string, and returns the others. */
+/* Writes the member name, the opening quote, and the first `plain` bytes of `text`, which must need
+ * no escaping.  Returns the rest of `text`. */
 static struct slice begin_string(struct json *json, const char *name, struct slice text,
                                  size_t plain)
 {
@@ -271,7 +280,8 @@ void json_text(struct json *json, const char *name, const char *text)
     json_string(json, name, slice_text(text));
 }
 
-/* Such bytes survive a round trip through any JSON parser.  The first `plain` are known to. */
+/* Returns true if `bytes` is valid UTF-8 without NUL, which any JSON parser reads back unchanged.
+ * The check skips the first `plain` bytes, which the caller has found to be plain ASCII. */
 static bool is_text(struct slice bytes, size_t plain)
 {
     const unsigned char *from = bytes.data;
@@ -288,7 +298,9 @@ bool json_is_text(struct slice bytes)
 static void write_base64(struct json *json, const char *name, struct slice bytes)
 {
     char *at = begin_value(json, name, sizeof "_b64\"\"" + BASE64_ENCODED_SIZE(bytes.size));
-    if (name != NULL) /* over the quote and the colon */
+    /* Append "_b64" to the member's name, by overwriting the quote and the colon that begin_value
+     * has written after the name. */
+    if (name != NULL)
         at = stpcpy(at - 2, "_b64\":");
     *at++ = '"';
     at += base64_encode(BASE64_STANDARD, bytes, at);

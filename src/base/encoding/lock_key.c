@@ -1,4 +1,5 @@
-/* lock_key.c - etcd's clients write the lease as a signed hexadecimal number, without padding. */
+/* lock_key.c - formats and parses the lease id at the end of a lock's key.  The format is that of
+ * etcd's clients, which write the id as a signed hexadecimal number without leading zeros. */
 #include <holdfast/lock_key.h>
 
 #include <inttypes.h>

@@ -1,4 +1,5 @@
-/* percent.c - percent-decoding.  A decoded NUL is a byte like any other: no strings here. */
+/* percent.c - decodes the %XX escapes of URLs.  The result is not a C string: %00 is decoded like
+ * any other byte, and no NUL is appended. */
 #include <holdfast/percent.h>
 
 #include <holdfast/hex.h>
@@ -9,6 +10,7 @@ bool percent_decode(struct slice in, bool plus, unsigned char *out, size_t *size
 {
     const unsigned char *at = in.data;
     size_t n = 0;
+    /* Most paths have no escapes, so copy everything before the first '%' in one step. */
     if (in.size > 0 && !plus) {
         const unsigned char *escape = memchr(at, '%', in.size);
         n = escape != NULL ? (size_t)(escape - at) : in.size;

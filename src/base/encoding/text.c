@@ -1,5 +1,5 @@
-/* text.c - formats bytes, times, sizes and durations for people, and measures the edit distance for
- * "did you mean" suggestions. */
+/* text.c - formats bytes, times, sizes and durations for people, and parses durations.  It also
+ * measures the edit distance for "did you mean" suggestions. */
 #include <holdfast/text.h>
 
 #include <holdfast/hex.h>
@@ -62,7 +62,8 @@ const char *text_time(uint64_t ms, char out[TEXT_TIME_MAX])
     time_t seconds = (time_t)(ms / 1000);
     if (ms / 1000 > 253402300799 || gmtime_r(&seconds, &parts) == NULL ||
         strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &parts) == 0)
-        snprintf(out, TEXT_TIME_MAX, "%" PRIu64 "ms", ms); /* after the year 9999 */
+        /* A time after the year 9999 has no such date format, so print the raw milliseconds. */
+        snprintf(out, TEXT_TIME_MAX, "%" PRIu64 "ms", ms);
     else
         snprintf(out, TEXT_TIME_MAX, "%s.%03uZ", text, (unsigned)(ms % 1000));
     return out;
@@ -96,7 +97,8 @@ const char *text_duration(uint64_t us, char out[TEXT_DURATION_MAX])
 
 enum { NS_PER_MS = 1000 * 1000 };
 
-/* Takes a run of digits, or of everything but digits and points, off the front of *text. */
+/* Removes a prefix from *text and returns it.  If `digits` is true, the prefix is the leading
+ * digits.  Otherwise it is everything up to the next digit or decimal point. */
 static struct slice take_run(struct slice *text, bool digits)
 {
     const char *p = text->data;
@@ -107,7 +109,7 @@ static struct slice take_run(struct slice *text, bool digits)
     return slice_of(p, n);
 }
 
-/* 0: there is no such unit. */
+/* Returns the number of nanoseconds in the unit `name`, or 0 if the unit is unknown. */
 static uint64_t unit_ns(struct slice name)
 {
     static const struct {
@@ -119,8 +121,8 @@ static uint64_t unit_ns(struct slice name)
                   { "h", 3600 * 1000ULL * NS_PER_MS },
                   { "d", 24 * 3600 * 1000ULL * NS_PER_MS },
                   { "us", 1000 },
-                  { "µs", 1000 }, /* the micro sign */
-                  { "μs", 1000 }, /* the Greek letter */
+                  { "µs", 1000 }, /* This µ is U+00B5, the micro sign. */
+                  { "μs", 1000 }, /* This μ is U+03BC, the Greek letter. */
                   { "ns", 1 } };
     for (size_t i = 0; i < sizeof units / sizeof units[0]; i++)
         if (slice_equal(name, slice_text(units[i].name)))
@@ -128,7 +130,9 @@ static uint64_t unit_ns(struct slice name)
     return 0;
 }
 
-/* Takes a term such as "1.5s" off the front of *text, and adds it to *ms and *ns, the remainder. */
+/* Removes one number with its unit, such as "1.5s", from the front of *text, and adds it to the
+ * total duration.  The total is *ms milliseconds plus *ns nanoseconds, where *ns stays below one
+ * millisecond.  Returns false if the text is malformed or the total overflows. */
 static bool take_term(struct slice *text, uint64_t *ms, uint64_t *ns)
 {
     struct slice whole = take_run(text, true), fraction = slice_of("", 0);
@@ -139,9 +143,12 @@ static bool take_term(struct slice *text, uint64_t *ms, uint64_t *ns)
     uint64_t unit = unit_ns(take_run(text, false)), number = 0, part = 0, whole_ms;
     if (unit == 0 || (whole.size > 0 ? !slice_number(whole, &number) : fraction.size == 0))
         return false;
-    for (size_t i = fraction.size; i-- > 0;) /* from the right, so any number of digits is exact */
+    /* Convert the fraction to nanoseconds, rounding up.  Going from the last digit to the first
+     * keeps `part` small, so any number of digits works without overflow. */
+    for (size_t i = fraction.size; i-- > 0;)
         part = (part + unit * (uint64_t)(((const char *)fraction.data)[i] - '0') + 9) / 10;
-    /* number * unit may not fit in 64 bits. */
+    /* number * unit, in nanoseconds, may not fit into 64 bits.  So split both factors at NS_PER_MS,
+     * and multiply the pieces separately. */
     part += *ns + number % NS_PER_MS * (unit % NS_PER_MS);
     *ns = part % NS_PER_MS;
     part = part / NS_PER_MS + number / NS_PER_MS * (unit % NS_PER_MS);
@@ -190,6 +197,9 @@ size_t text_distance(struct slice a, struct slice b)
 {
     enum { WORD_MAX = 40 };
     const char *from = a.data, *to = b.data;
+    /* This is the usual table of the Damerau-Levenshtein distance.  Row i, column j is the distance
+     * between the first i bytes of `a` and the first j bytes of `b`.  Only the last three rows are
+     * kept. */
     size_t rows[3][WORD_MAX + 1];
     if (a.size > WORD_MAX || b.size > WORD_MAX)
         return SIZE_MAX;
