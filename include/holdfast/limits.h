@@ -1,93 +1,187 @@
-/* limits.h - the limits that clients meet, and those that several modules share.
- *
- * Other limits are defined in their modules.  Sizes are in bytes unless the name says otherwise. */
+/* limits.h - the limits that clients can reach, and the limits that several modules share.  A
+ * limit that only one module uses is defined in that module.  Sizes are in bytes, unless the
+ * name says otherwise. */
 #ifndef HOLDFAST_LIMITS_H
 #define HOLDFAST_LIMITS_H
 
 enum {
-    KEY_SIZE_MAX = 8192, /* the minimum is 1 */
-    /* --max-request-size, which only the APIs check.  All limits behind them carry its maximum, so
-     * that nodes with different settings work together. */
-    /* Of --write-buffer.  One flush takes at most three quarters of it, and LMDB writes a
-     * transaction of more than 512 MiB in several pieces. */
-    WRITE_BUFFER_BYTES_MAX = 640 * 1024 * 1024,
-    /* Of --degraded-after, unless it is 0: a verdict needs twenty checks, 50 ms apart. */
-    DEGRADED_AFTER_MIN_MS = 1000,
+    /* ---- keys, values and requests */
+
+    KEY_SIZE_MAX = 8192, /* A key has from 1 to this many bytes. */
+    /* A key longer than this is stored in several pieces (segments), because LMDB limits the
+     * size of its keys.  Each further segment makes a lookup more expensive. */
+    KEY_SEGMENT_SIZE = 448,
+    /* The bytes that each stored key counts against the storage quota, in addition to the sizes
+     * of the key and its value. */
+    KEY_OVERHEAD = 80,
+    /* The default and the maximum of --max-request-size.  Only the APIs check that option.  All
+     * inner limits allow for the maximum, so that nodes with different settings work together. */
     REQUEST_SIZE_DEFAULT = 1536 * 1024,
     REQUEST_SIZE_MAX = 10 * 1024 * 1024,
     VALUE_SIZE_MAX = REQUEST_SIZE_MAX,
-    REQUEST_HEADERS_MAX = 16 * 1024, /* without the request line */
-    BATCH_OPS_MAX = 10 * 1024,       /* per batch or transaction, comparisons included */
-    BATCH_OPS_ORDINARY = 1024,       /* a longer batch counts as an expensive write */
-    BATCH_RESULT_MAX = VALUE_SIZE_MAX + 1024 * 1024, /* total returned by its gets and lists */
-    PROGRAM_OPS_MAX = BATCH_OPS_MAX + 1, /* a transaction also has a skip between its branches */
-    PROGRAM_RANGES_MAX = 256,            /* ranges that one program compares, lists or deletes */
-    PROGRAM_READ_MAX = 10 * 1000 * 1000, /* units of work (docs/internals/WORK.md) */
-    KEY_SEGMENT_SIZE = 448,       /* a longer key is stored in segments, and costs more to reach */
-    PATTERN_SIZE_MAX = 1024,      /* of a pattern, and of a delimiter */
-    PAGE_KEYS_MAX = 1000,         /* keys in one page of a list */
-    PAGE_BYTES_MAX = 1024 * 1024, /* per page, which has at least one key */
-    COMMAND_SIZE_MAX = REQUEST_SIZE_MAX + 1024 * 1024, /* one encoded command */
-    HTTP_THREADS_MAX = 16,                             /* in addition to the main loop */
-    HTTP_BUFFERED_MAX = 128 * 1024 * 1024, /* total of bodies and responses above 16 KiB */
-    GRPC_STREAMS_MAX = 4096,               /* calls at a time on one connection */
-    PEER_STREAMS_MAX = 4,                  /* from one node; each may hold most of a body */
-    PEER_BUFFERED_MAX = 64 * 1024 * 1024,  /* HTTP_BUFFERED_MAX for non-members on the raft port */
-    PEER_BODY_MAX = COMMAND_SIZE_MAX + 1024 * 1024, /* one exchange between nodes */
-    MEMBERS_MAX = 16,                               /* voters and learners */
-    VOTERS_MAX = 7,
-    NODE_NAME_MAX = 64,      /* the human name of a node */
-    IDENTITY_NAME_MAX = 128, /* of a token, a role, or a client certificate */
-    ROLES_MAX = 4096,
-    ROLE_PERMISSIONS_MAX = 64, /* in one role */
-    TOKENS_MAX = 4096,         /* expired tokens do not count */
-    PASSWORD_SIZE_MAX = 1024,
-    LOGINS_MAX = 256,                  /* waiting for the cluster or for hashing */
-    TOKEN_ROLES_MAX = 16,              /* of one token */
-    LEASES_MAX = 256 * 1024,           /* keys with a time to live count, too */
-    LOCK_NAME_MAX = KEY_SIZE_MAX - 32, /* its keys add a lease */
+    /* The total size of a request's HTTP headers, not counting the request line. */
+    REQUEST_HEADERS_MAX = 16 * 1024,
+    /* The size of one write after it has been encoded as a command for the Raft log. */
+    COMMAND_SIZE_MAX = REQUEST_SIZE_MAX + 1024 * 1024,
+    /* The size of a list request's glob pattern, and also of its delimiter. */
+    PATTERN_SIZE_MAX = 1024,
+    PAGE_KEYS_MAX = 1000, /* The number of keys in one page of a list response. */
+    /* The size of one page of a list response.  A page always has at least one key, even if that
+     * key's value is larger. */
+    PAGE_BYTES_MAX = 1024 * 1024,
+
+    /* ---- batches and transactions */
+
+    /* The number of operations in one batch or transaction, including its comparisons. */
+    BATCH_OPS_MAX = 10 * 1024,
+    /* A batch with more operations than this is treated as expensive: the leader queues such
+     * writes and paces them, so that they do not hold up other writes. */
+    BATCH_OPS_ORDINARY = 1024,
+    /* The total size of the data that the gets and lists of one batch may return. */
+    BATCH_RESULT_MAX = VALUE_SIZE_MAX + 1024 * 1024,
+    /* A batch or transaction is encoded as a list of operations, called a program.  A
+     * transaction needs one extra operation there, which jumps over the "else" branch. */
+    PROGRAM_OPS_MAX = BATCH_OPS_MAX + 1,
+    /* The number of key ranges that one batch or transaction may compare, list or delete. */
+    PROGRAM_RANGES_MAX = 256,
+    /* How much one batch or transaction may read, in units of work.  One unit is a step to the
+     * next row, or 256 bytes read, and takes about 50 ns (docs/internals/WORK.md). */
+    PROGRAM_READ_MAX = 10 * 1000 * 1000,
+    /* The result of a revert names up to this many keys that were put, as many that were
+     * deleted, and as many that were skipped.  Further keys are only counted. */
+    REVERT_LISTED_MAX = 100,
+    /* The result of a revert names no further keys once the named ones have this total size. */
+    REVERT_LISTED_BYTES = 48 * 1024,
+    /* An import from etcd is split into log entries with at most this many changes or leases. */
+    IMPORT_ITEMS_MAX = 2000,
+
+    /* ---- leases, locks and idempotency keys */
+
+    /* The number of leases in the cluster.  Each key that has its own time to live uses one. */
+    LEASES_MAX = 256 * 1024,
     LEASE_TTL_MIN_MS = 1000,
+    /* A lock's name must be shorter than a key, because the lock's keys append a lease id to it. */
+    LOCK_NAME_MAX = KEY_SIZE_MAX - 32,
     IDEMPOTENCY_KEY_MAX = 64,
-    IDEMPOTENCY_DONE_MAX = 16,                /* keys that one write acknowledges */
-    IDEMPOTENCY_KEYS_MAX = 256 * 1024,        /* stored with their results, by number */
-    IDEMPOTENCY_BYTES_MAX = 64 * 1024 * 1024, /* and by size; the last result may exceed it */
+    /* With the header Idempotency-Done, a write lists the idempotency keys of earlier writes
+     * that the client will not retry.  The header may list this many keys. */
+    IDEMPOTENCY_DONE_MAX = 16,
+    /* The number of idempotency keys that the cluster stores, each with the result of its write. */
+    IDEMPOTENCY_KEYS_MAX = 256 * 1024,
+    /* The total size of the stored idempotency keys and their results.  The last result that is
+     * stored may take the total above this limit. */
+    IDEMPOTENCY_BYTES_MAX = 64 * 1024 * 1024,
     IDEMPOTENCY_WINDOW_MAX_MS = 7 * 24 * 3600 * 1000,
-    SENDERS_MAX = 16 * 1024,                /* identities and addresses with own rate limits */
-    ADDRESS_MAX = 261,                      /* host:port as text: 255 + 1 + 5 */
-    PROPOSALS_MAX = 16 * 1024,              /* writes waiting to commit, by number */
-    PROPOSALS_BYTES_MAX = 64 * 1024 * 1024, /* the same, by size */
-    EXPENSIVE_WRITES_MAX = 1024,            /* of these, expensive ones of each kind */
-    EXPENSIVE_WRITES_BYTES_MAX = 16 * 1024 * 1024,
-    LOG_KEEP_BYTES_MAX = 256 * 1024 * 1024, /* of entries kept for slow followers */
-    SNAPSHOT_CHUNK_MAX = 1024 * 1024,       /* of a snapshot, in one frame */
-    SNAPSHOT_RETRY_MS = 500,                /* a follower's retry delay */
-    SNAPSHOT_CREATING_MS = 400,             /* the same while its snapshot is being created */
-    BACKUPS_MAX = 64,                       /* being sent, or waiting for their turn */
-    READS_MAX = 64 * 1024,                  /* reads waiting for their index */
-    AUTH_RECHECKS_MAX = 1024,               /* of those, rechecks of a local access denial */
-    PROBES_MAX = 256,                       /* connections to the plain port for probes */
-    CERTIFICATE_WARN_DAYS = 14,             /* an alarm is raised this long before expiry */
-    REVERT_LISTED_MAX = 100,                /* keys that a revert's result names for each action, */
-    REVERT_LISTED_BYTES = 48 * 1024,        /* until they have this size in all */
-    KEY_OVERHEAD = 80,                      /* counted for a key, besides its name and its value */
-    IMPORT_ITEMS_MAX = 2000,                /* changes or leases in one step of an import */
-    WATCHES_MAX = 64 * 1024,                /* open watches on one node */
-    WATCH_BYTES = 256 * 1024,               /* whole revisions delivered to a watch at a time */
-    WATCH_REVISION_BYTES = 1024 * 1024,     /* delivered at a time from one larger revision */
+
+    /* ---- watches */
+
+    WATCHES_MAX = 64 * 1024, /* The number of open watches on one node. */
+    /* A watch receives its changes in portions of about this size, which consist of whole
+     * revisions. */
+    WATCH_BYTES = 256 * 1024,
+    /* If the changes of a single revision exceed this size, a watch receives them in several
+     * portions. */
+    WATCH_REVISION_BYTES = 1024 * 1024,
     WATCH_HEARTBEAT_MIN_MS = 100,
-    WATCH_WAIT_MAX_MS = 10 * 60 * 1000, /* between heartbeats, and with ?wait= */
-    WAITS_MAX = 1024,                   /* reads waiting for a future revision */
+    /* The longest interval between a watch's heartbeats, and the longest long poll with ?wait=. */
+    WATCH_WAIT_MAX_MS = 10 * 60 * 1000,
+
+    /* ---- roles, tokens and logins */
+
+    /* The length of the name of a token or a role, and of a client certificate's common name. */
+    IDENTITY_NAME_MAX = 128,
+    ROLES_MAX = 4096,
+    ROLE_PERMISSIONS_MAX = 64, /* The number of permissions in one role. */
+    TOKENS_MAX = 4096, /* The number of tokens in the cluster, not counting expired ones. */
+    TOKEN_ROLES_MAX = 16, /* The number of roles that one token may have. */
+    PASSWORD_SIZE_MAX = 1024,
+    /* The number of identities and client addresses that each rate limiter can track separately. */
+    SENDERS_MAX = 16 * 1024,
+    /* A node raises an alarm this many days before a TLS certificate expires. */
+    CERTIFICATE_WARN_DAYS = 14,
+
+    /* ---- requests that wait on one node */
+
+    /* The number of writes that are waiting to be committed, and their total size. */
+    PROPOSALS_MAX = 16 * 1024,
+    PROPOSALS_BYTES_MAX = 64 * 1024 * 1024,
+    /* The leader queues and paces writes that read much or return much.  These are the limits on
+     * the number and the total size of the writes in each such queue. */
+    EXPENSIVE_WRITES_MAX = 1024,
+    EXPENSIVE_WRITES_BYTES_MAX = 16 * 1024 * 1024,
+    /* The number of reads that are waiting for the node to learn and apply the leader's commit
+     * index. */
+    READS_MAX = 64 * 1024,
+    /* If a node's own state denies access, the node catches up with the leader and checks again,
+     * because the permission may be new.  This many requests may wait for that second check. */
+    AUTH_RECHECKS_MAX = 1024,
+    /* The number of reads that are waiting for a revision that the node has not reached yet. */
+    WAITS_MAX = 1024,
+    /* The number of password logins that are waiting for the cluster or for password hashing. */
+    LOGINS_MAX = 256,
+    /* The number of backups that a node is sending, or that are waiting to be sent. */
+    BACKUPS_MAX = 64,
+
+    /* ---- connections */
+
+    /* The number of threads that serve HTTP, in addition to the main event loop. */
+    HTTP_THREADS_MAX = 16,
+    /* The total memory for buffered request bodies and responses.  Only those above 16 KiB
+     * count. */
+    HTTP_BUFFERED_MAX = 128 * 1024 * 1024,
+    GRPC_STREAMS_MAX = 4096, /* The number of concurrent gRPC calls on one connection. */
+    /* The number of connections to --http-plain, the port without TLS for health probes. */
+    PROBES_MAX = 256,
+    /* The number of incoming streams of messages from one other node.  The number is small
+     * because each stream may buffer nearly PEER_BODY_MAX bytes. */
+    PEER_STREAMS_MAX = 4,
+    /* The total memory for buffering the requests that non-members send to the raft port. */
+    PEER_BUFFERED_MAX = 64 * 1024 * 1024,
+    /* The size of one request or response body between two nodes. */
+    PEER_BODY_MAX = COMMAND_SIZE_MAX + 1024 * 1024,
+
+    /* ---- the cluster and its nodes */
+
+    MEMBERS_MAX = 16, /* The number of members, counting both voters and learners. */
+    VOTERS_MAX = 7,
+    NODE_NAME_MAX = 64, /* The length of the name that the operator gives a node. */
+    /* The length of host:port as text: 255 characters for the host, a colon, and 5 digits. */
+    ADDRESS_MAX = 261,
+    /* The maximum of --write-buffer.  One flush writes at most three quarters of the buffer, in
+     * one LMDB transaction.  That must stay below 512 MiB, above which LMDB starts to spill a
+     * transaction's pages to the disk before the commit. */
+    WRITE_BUFFER_BYTES_MAX = 640 * 1024 * 1024,
+    /* The minimum of --degraded-after, apart from 0.  A member counts as degraded only after
+     * twenty health checks, and those are at least 50 ms apart. */
+    DEGRADED_AFTER_MIN_MS = 1000,
+    /* The total size of the applied log entries that a node keeps so that slow followers can
+     * catch up. */
+    LOG_KEEP_BYTES_MAX = 256 * 1024 * 1024,
+    /* A snapshot is sent in pieces of at most this size, one in each message. */
+    SNAPSHOT_CHUNK_MAX = 1024 * 1024,
+    /* A node that cannot send a snapshot now tells the follower to wait this long.  After a wait
+     * of this length, the follower asks the next possible sender. */
+    SNAPSHOT_RETRY_MS = 500,
+    /* A node that is still creating the requested snapshot tells the follower to wait this long.
+     * This must be less than SNAPSHOT_RETRY_MS, so that the follower asks the same node again. */
+    SNAPSHOT_CREATING_MS = 400,
 };
 
-#define LEASE_TTL_MAX_MS 9000000000000ULL /* as in etcd: 285 years */
-/* For a key that is brought back from the history after its lease has ended. */
+/* The longest time to live of a lease is about 285 years, as in etcd. */
+#define LEASE_TTL_MAX_MS 9000000000000ULL
+/* The time to live for a key that is restored from the history after its lease has ended.  The
+ * lease's original time to live is no longer known by then. */
 #define LEASE_TTL_UNKNOWN_MS (60 * 1000ULL)
-/* Of the revision after a restore.  Lua and JavaScript print numbers below it exactly. */
+/* After a restore, the cluster's revision jumps ahead, so that no revision number is used twice.
+ * This is the highest revision that it may jump to.  Lua and JavaScript still print numbers of
+ * this size exactly. */
 #define JUMP_REVISION_MAX 99999999999999ULL
-#define IMPORT_REVISION_MAX (1ULL << 52) /* far below the last exact number in JSON */
+/* The highest revision that an import from etcd accepts.  It leaves ample room below 2^53, above
+ * which JSON parsers that use doubles round numbers. */
+#define IMPORT_REVISION_MAX (1ULL << 52)
 
-/* The HTTP body that carries a request of `size`: a JSON escape takes six bytes for one, and the
- * rest is for names and punctuation. */
+/* The largest HTTP body that is needed for a request with `size` bytes of keys and values.  JSON
+ * may escape one byte as six, and 512 KiB more are allowed for member names and punctuation. */
 #define REQUEST_BODY_MAX(size) (6 * (size) + 512 * 1024)
 
 #endif
