@@ -86,9 +86,12 @@ bool admission_open(const struct admission_config *config, struct admission **ou
     admission->identity_bytes = rate_limiter_new(config->identity_bytes, SECOND_MS, SENDERS_MAX);
     admission->failures = rate_limiter_new(FAILURES, FAILURES_MS, SENDERS_MAX);
     admission->refusals = rate_limiter_new(REFUSALS, REFUSALS_MS, SENDERS_MAX);
-    if ((!given(config->root_token_file) ||
-         root_tokens_open(config->root_token_file, &admission->root_tokens, why)) &&
-        (!given(config->audit_log) || audit_open(config->audit_log, &admission->audit, why))) {
+    bool ok = true;
+    if (given(config->root_token_file))
+        ok = root_tokens_open(config->root_token_file, &admission->root_tokens, why);
+    if (ok && given(config->audit_log))
+        ok = audit_open(config->audit_log, &admission->audit, why);
+    if (ok) {
         *out = admission;
         return true;
     }
@@ -148,7 +151,8 @@ static _Thread_local struct {
 static size_t slot_of(struct slice authorization)
 {
     const unsigned char *bytes = authorization.data;
-    return ((size_t)bytes[24] * 7 + bytes[25]) % SLOTS;
+    const size_t id_end = sizeof "Bearer hf_0123456789abcdef" - 1;
+    return ((size_t)bytes[id_end - 2] * 7 + bytes[id_end - 1]) % SLOTS;
 }
 
 static bool token_cache_find(struct slice authorization, struct credential *out)
@@ -476,6 +480,8 @@ bool admission_has_failures(const struct admission *admission, uint64_t now_ms)
 
 void admission_count_failure(struct admission *admission, const char *address, uint64_t now_ms)
 {
+    /* A full bucket drains in FAILURES_MS.  The second period allows for a bucket that concurrent
+     * failures have overfilled. */
     atomic_store_explicit(&admission->failures_until_ms, now_ms + 2 * FAILURES_MS,
                           memory_order_relaxed);
     rate_limiter_charge(admission->failures, admission_address_key(admission, address), 1, now_ms);

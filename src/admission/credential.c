@@ -102,16 +102,16 @@ void token_make(struct auth_token *token, char text[TOKEN_TEXT_SIZE + 1])
 enum { LOGIN_KEY_SIZE = 32, MESSAGE_SIZE = 16 };
 
 /* The part of a login token that follows "hf_ID_", where it is encoded in base64. */
-struct fields {
+struct login_fields {
     unsigned char public_key[LOGIN_KEY_SIZE];
     unsigned char issued_ms[8];
     unsigned char signature[64];
 };
 
-_Static_assert(SECRET_AT + (4 * sizeof(struct fields) + 2) / 3 == LOGIN_TOKEN_SIZE,
+_Static_assert(SECRET_AT + (4 * sizeof(struct login_fields) + 2) / 3 == LOGIN_TOKEN_SIZE,
                "the length must match admission.h");
 
-static void write_message(uint64_t user, const struct fields *fields,
+static void write_message(uint64_t user, const struct login_fields *fields,
                           unsigned char out[MESSAGE_SIZE])
 {
     big_endian_put(out, user, 8);
@@ -121,7 +121,7 @@ static void write_message(uint64_t user, const struct fields *fields,
 /* Computes the digest that the cluster stores for a user, which is the SHA-256 of the public key.
  * The public key is no secret, but it cannot be passed off as the secret of an ordinary token,
  * because such a secret has 43 bytes and the key has 32. */
-static void digest_key(const struct fields *fields, unsigned char out[AUTH_DIGEST_SIZE])
+static void digest_key(const struct login_fields *fields, unsigned char out[AUTH_DIGEST_SIZE])
 {
     credential_digest(slice_of(fields->public_key, sizeof fields->public_key), out);
 }
@@ -133,7 +133,7 @@ static bool login_token_make(uint64_t user, const unsigned char key[LOGIN_KEY_SI
                              uint64_t wall_ms, char text[LOGIN_TOKEN_SIZE + 1],
                              unsigned char digest[AUTH_DIGEST_SIZE])
 {
-    struct fields fields;
+    struct login_fields fields;
     unsigned char message[MESSAGE_SIZE];
     size_t key_size = sizeof fields.public_key, signature_size = sizeof fields.signature;
     big_endian_put(fields.issued_ms, wall_ms, sizeof fields.issued_ms);
@@ -156,7 +156,7 @@ static bool login_token_make(uint64_t user, const unsigned char key[LOGIN_KEY_SI
     return true;
 }
 
-static bool decode(struct slice token, uint64_t *user, struct fields *fields)
+static bool decode(struct slice token, uint64_t *user, struct login_fields *fields)
 {
     const char *text = token.data;
     unsigned char bytes[BASE64_DECODED_MAX(LOGIN_TOKEN_SIZE - SECRET_AT)];
@@ -171,7 +171,7 @@ static bool decode(struct slice token, uint64_t *user, struct fields *fields)
 
 bool login_token_read(struct slice text, struct credential *out)
 {
-    struct fields fields;
+    struct login_fields fields;
     if (!decode(text, &out->id, &fields))
         return false;
     digest_key(&fields, out->digest);
@@ -181,7 +181,7 @@ bool login_token_read(struct slice text, struct credential *out)
 
 bool login_token_is_signed(struct slice text)
 {
-    struct fields fields;
+    struct login_fields fields;
     unsigned char message[MESSAGE_SIZE];
     uint64_t user;
     if (!decode(text, &user, &fields))
@@ -238,7 +238,9 @@ enum err password_check(const struct auth_token *user, struct slice password, ui
 {
     unsigned char digest[AUTH_DIGEST_SIZE];
     enum err err = derive(user, password, wall_ms, text, digest);
-    return err != OK || auth_same_digest(digest, user->digest) ? err : ERR_UNAUTHENTICATED;
+    if (err != OK)
+        return err;
+    return auth_same_digest(digest, user->digest) ? OK : ERR_UNAUTHENTICATED;
 }
 
 /* ---- the header */

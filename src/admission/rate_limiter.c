@@ -85,8 +85,8 @@ static void leak(const struct rate_limiter *limiter, struct bucket *bucket, uint
 static struct bucket *find(struct rate_limiter *limiter, uint64_t client_key, uint64_t now_ms,
                            bool make)
 {
-    struct bucket *set = &limiter->buckets[(client_key & (limiter->sets - 1)) * WAYS],
-                  *emptiest = set;
+    struct bucket *set = &limiter->buckets[(client_key & (limiter->sets - 1)) * WAYS];
+    struct bucket *emptiest = set;
     for (unsigned i = 0; i < WAYS; i++) {
         leak(limiter, &set[i], now_ms);
         if (set[i].client_key == client_key && set[i].fill > 0)

@@ -64,13 +64,16 @@ static bool load(const char *path, struct root_digests *out, struct stat *seen, 
     size_t size;
     bool good = secret_file_protect_and_read(path, FILE_SIZE_MAX, text, &size, why);
     out->n = 0;
-    for (const char *at = text; good && *at != '\0'; at += *at == '\n') {
-        size_t end = size = strcspn(at, "\n");
+    for (const char *at = text; good && *at != '\0';) {
+        size_t line_size = strcspn(at, "\n");
+        size_t end = line_size;
         while (end > 0 && strchr(" \t\r", at[end - 1]) != NULL)
             end--;
         if (end > 0 && *at != '#')
             good = add_line(slice_of(at, end), path, out, why);
-        at += size;
+        at += line_size;
+        if (*at == '\n')
+            at++;
     }
     explicit_bzero(text, sizeof text);
     return good;
@@ -81,10 +84,11 @@ bool root_tokens_open(const char *path, struct root_tokens **out, char *why)
     struct root_tokens *tokens = memory_new(sizeof *tokens);
     pthread_mutex_init(&tokens->mutex, NULL);
     tokens->path = memory_strdup(path);
-    if (load(path, &tokens->digests, &tokens->seen, why) &&
-        (tokens->digests.n > 0 ||
-         reject(why, "%.300s contains no token; to make one: holdfast keygen > %.300s", path,
-                path))) {
+    bool ok = load(path, &tokens->digests, &tokens->seen, why);
+    if (ok && tokens->digests.n == 0)
+        ok = reject(why, "%.300s contains no token; to make one: holdfast keygen > %.300s", path,
+                    path);
+    if (ok) {
         *out = tokens;
         return true;
     }

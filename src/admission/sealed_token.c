@@ -57,17 +57,16 @@ static bool run_cipher(enum direction direction, struct seal seal,
     derive_key(seal, key);
     EVP_CIPHER_CTX *cipher = EVP_CIPHER_CTX_new();
     require_memory(cipher != NULL);
-    bool good = EVP_CipherInit_ex(cipher, EVP_aes_256_gcm(), NULL, key, head + ID_SIZE,
-                                  (int)direction) == 1 &&
-                /* The id stays unencrypted.  It is passed as additional data, so the tag protects
-                 * it too. */
-                EVP_CipherUpdate(cipher, NULL, &size, head, ID_SIZE) == 1 &&
-                EVP_CipherUpdate(cipher, out, &size, in.data, (int)in.size) == 1 &&
-                (direction == ENCRYPT ||
-                 EVP_CIPHER_CTX_ctrl(cipher, EVP_CTRL_GCM_SET_TAG, TAG_SIZE, tag) == 1) &&
-                EVP_CipherFinal_ex(cipher, out + size, &size) == 1 &&
-                (direction == DECRYPT ||
-                 EVP_CIPHER_CTX_ctrl(cipher, EVP_CTRL_GCM_GET_TAG, TAG_SIZE, tag) == 1);
+    const unsigned char *nonce = head + ID_SIZE;
+    bool good = EVP_CipherInit_ex(cipher, EVP_aes_256_gcm(), NULL, key, nonce, (int)direction) == 1;
+    /* The id stays unencrypted.  It is passed as additional data, so the tag protects it too. */
+    good = good && EVP_CipherUpdate(cipher, NULL, &size, head, ID_SIZE) == 1;
+    good = good && EVP_CipherUpdate(cipher, out, &size, in.data, (int)in.size) == 1;
+    if (direction == DECRYPT)
+        good = good && EVP_CIPHER_CTX_ctrl(cipher, EVP_CTRL_GCM_SET_TAG, TAG_SIZE, tag) == 1;
+    good = good && EVP_CipherFinal_ex(cipher, out + size, &size) == 1;
+    if (direction == ENCRYPT)
+        good = good && EVP_CIPHER_CTX_ctrl(cipher, EVP_CTRL_GCM_GET_TAG, TAG_SIZE, tag) == 1;
     EVP_CIPHER_CTX_free(cipher);
     explicit_bzero(key, sizeof key);
     /* Clear OpenSSL's error queue.  It belongs to the thread, so an error left there would be

@@ -72,7 +72,9 @@ static void join_spans(struct auth_spans *spans)
     for (size_t i = 0; i < n; i++) {
         const struct auth_span next = spans->at[i];
         struct auth_span *previous = i > 0 ? &spans->at[spans->n - 1] : NULL;
-        if (previous == NULL || (next.first->key.size > 0 && !reaches(previous, next.first->key)))
+        struct slice begin = next.first->key;
+        bool follows_gap = previous == NULL || (begin.size > 0 && !reaches(previous, begin));
+        if (follows_gap)
             spans->at[spans->n++] = next;
         else if (!reaches(previous, end_of(next.last, buf)))
             previous->last = next.last;
@@ -94,7 +96,8 @@ static struct auth_spans spans_of(const struct auth_role *const *roles, uint32_t
         return (struct auth_spans){ 0 };
     qsort(all, spans.n, sizeof all[0], by_first_key);
     join_spans(&spans);
-    spans.at = memcpy(memory_new_array(spans.n, sizeof all[0]), all, spans.n * sizeof all[0]);
+    spans.at = memory_new_array(spans.n, sizeof all[0]);
+    memcpy(spans.at, all, spans.n * sizeof all[0]);
     return spans;
 }
 

@@ -38,9 +38,12 @@ bool auth_name_valid(struct slice name)
     const unsigned char *bytes = name.data;
     if (name.size == 0 || name.size > IDENTITY_NAME_MAX)
         return false;
-    for (size_t at = 0, size; at < name.size; at += size)
-        if ((size = text_printable(bytes + at, name.size - at)) == 0)
+    for (size_t at = 0; at < name.size;) {
+        size_t size = text_printable(bytes + at, name.size - at);
+        if (size == 0)
             return false;
+        at += size;
+    }
     return !auth_name_is_root(name);
 }
 
@@ -56,12 +59,16 @@ bool auth_name_storable(struct slice name)
 
 const char *auth_access_name(enum auth_access access)
 {
-    return access == ACCESS_READ ? "read" : access == ACCESS_WRITE ? "write" : "write-only";
+    if (access == ACCESS_READ)
+        return "read";
+    return access == ACCESS_WRITE ? "write" : "write-only";
 }
 
 const char *auth_scope_name(enum auth_scope scope)
 {
-    return scope == GRANT_KEY ? "key" : scope == GRANT_PREFIX ? "prefix" : "start";
+    if (scope == GRANT_KEY)
+        return "key";
+    return scope == GRANT_PREFIX ? "prefix" : "start";
 }
 
 bool auth_permission_valid(const struct auth_permission *permission)
@@ -95,9 +102,14 @@ bool auth_role_valid(const struct auth_role *role)
 bool auth_token_valid(const struct auth_token *token)
 {
     static const unsigned char none[AUTH_DIGEST_SIZE];
-    if (token->id == 0 || !auth_name_storable(token->name) || token->n_roles > TOKEN_ROLES_MAX ||
-        (token->certificate && token->generation != 0) ||
-        token->certificate != (memcmp(token->digest, none, sizeof none) == 0))
+    if (token->id == 0 || !auth_name_storable(token->name) || token->n_roles > TOKEN_ROLES_MAX)
+        return false;
+    /* An identity that uses a certificate has no secret and no password.  Any other identity must
+     * have a secret. */
+    bool has_secret = memcmp(token->digest, none, sizeof none) != 0;
+    bool has_password = token->generation != 0;
+    bool is_consistent = token->certificate ? !has_secret && !has_password : has_secret;
+    if (!is_consistent)
         return false;
     for (uint32_t i = 0; i < token->n_roles; i++) {
         if (!auth_name_storable(token->roles[i]))

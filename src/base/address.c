@@ -70,7 +70,8 @@ int address_connect(const char *host, const char *port, int timeout_s, int *look
     const struct timeval timeout = { .tv_sec = timeout_s };
     struct addrinfo hints = { .ai_socktype = SOCK_STREAM }, *all;
     int connected = -1;
-    if ((*lookup = getaddrinfo(host, port, &hints, &all)) != 0)
+    *lookup = getaddrinfo(host, port, &hints, &all);
+    if (*lookup != 0)
         return -1;
     for (const struct addrinfo *one = all; one != NULL && connected < 0; one = one->ai_next) {
         int fd = socket(one->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);

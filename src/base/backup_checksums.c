@@ -126,9 +126,13 @@ static int hash_file(const char *file, char sha256[SHA256_TEXT_MAX], unsigned ch
         return errno;
     off_t at = 0, end = lseek(fd, trailer != NULL ? -SHA256_SIZE : 0, SEEK_END);
     struct checksums *sums = checksums_new();
-    for (ssize_t got; (got = pread(fd, bytes, MIN(sizeof bytes, (size_t)(end - at)), at)) > 0;
-         at += got)
+    for (;;) {
+        ssize_t got = pread(fd, bytes, MIN(sizeof bytes, (size_t)(end - at)), at);
+        if (got <= 0)
+            break;
         EVP_DigestUpdate(sums->sha256, bytes, (size_t)got);
+        at += got;
+    }
     bool is_whole = at == end && (trailer == NULL || read(fd, trailer, SHA256_SIZE) == SHA256_SIZE);
     checksums_sha256(sums, sha256);
     checksums_free(sums);

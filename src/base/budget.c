@@ -13,6 +13,9 @@
 /* Anonymous clients are guaranteed 1/8 of the limit, and the overdraft is 1/3 of the limit. */
 enum { ANONYMOUS_PART = 8, OVERDRAFT_PART = 3 };
 
+/* A client must leave 1/4 of what it holds unused in the overdraft, for smaller clients. */
+enum { LEFT_FOR_OTHERS_PART = 4 };
+
 struct budget_holder {
     RB_ENTRY(budget_holder) by_client, by_amount;
     uint64_t client, held;
@@ -20,12 +23,16 @@ struct budget_holder {
 
 static int compare_clients(const struct budget_holder *a, const struct budget_holder *b)
 {
-    return (a->client > b->client) - (a->client < b->client);
+    if (a->client == b->client)
+        return 0;
+    return a->client > b->client ? 1 : -1;
 }
 
 static int compare_amounts(const struct budget_holder *a, const struct budget_holder *b)
 {
-    return a->held == b->held ? compare_clients(a, b) : a->held > b->held ? 1 : -1;
+    if (a->held == b->held)
+        return compare_clients(a, b);
+    return a->held > b->held ? 1 : -1;
 }
 
 RB_GENERATE_INTERNAL(budget_clients, budget_holder, by_client, compare_clients,
@@ -73,7 +80,10 @@ static bool may_overdraw(struct budget_pool *pool, uint64_t limit, uint64_t held
     /* budget_add accepts any amount, so the largest holder may be above the limit all by itself.
      * That surplus is left out, so that it does not use up the overdraft of the other clients. */
     uint64_t used = pool->used - (most > limit ? most - limit : 0);
-    return used + amount + held / 4 <= limit + limit / OVERDRAFT_PART;
+    /* A client must leave a part of the overdraft unused, in proportion to what it holds.  So there
+     * is always room for clients that hold less. */
+    uint64_t left_for_others = held / LEFT_FOR_OTHERS_PART;
+    return used + amount + left_for_others <= limit + limit / OVERDRAFT_PART;
 }
 
 bool budget_allows(struct budget *budget, uint64_t client, uint64_t amount)
@@ -130,14 +140,15 @@ struct budget_victim budget_victim(struct budget *budget)
 {
     struct budget_pool *pool = &budget->identities;
     pthread_mutex_lock(&budget->mutex);
-    bool is_overdrawn = pool->contested && pool->used > budget->limit;
-    if (pool->used == 0 ||
-        (!is_overdrawn && budget->anonymous.used > budget->limit / ANONYMOUS_PART))
+    bool identities_overdrawn = pool->contested && pool->used > budget->limit;
+    bool anonymous_above_guarantee = budget->anonymous.used > budget->limit / ANONYMOUS_PART;
+    if (pool->used == 0 || (!identities_overdrawn && anonymous_above_guarantee))
         pool = &budget->anonymous;
     const struct budget_holder *largest = RB_MAX(budget_amounts, &pool->amounts);
     struct budget_victim victim = { largest != NULL ? largest->client : 0, held_by(largest), 0 };
     uint64_t limit = limit_of(budget, pool);
-    if (pool->used > limit && (pool->contested || limit < budget->limit))
+    bool shrunk_by_identities = limit < budget->limit;
+    if (pool->used > limit && (pool->contested || shrunk_by_identities))
         victim.excess = pool->used - limit;
     pthread_mutex_unlock(&budget->mutex);
     return victim;

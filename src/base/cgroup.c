@@ -87,8 +87,10 @@ static uint64_t smallest_limit(const char *proc, const char *controller, limit_f
     while (mounts != NULL && fgets(line, sizeof line, mounts) != NULL) {
         const char *v1 = strstr(line, " - cgroup ");
         bool is_v2 = strstr(line, " - cgroup2 ") != NULL;
-        if ((!is_v2 && (v1 == NULL || strstr(v1, controller) == NULL)) ||
-            sscanf(line, "%*s %*s %*s %4095s %4095s", root, mount) != 2 ||
+        bool is_v1_with_controller = v1 != NULL && strstr(v1, controller) != NULL;
+        if (!is_v2 && !is_v1_with_controller)
+            continue;
+        if (sscanf(line, "%*s %*s %*s %4095s %4095s", root, mount) != 2 ||
             !find_own_group(proc, is_v2 ? "0" : controller, group))
             continue;
         uint64_t here = limit_in_mount(mount, root, group, limit_in);

@@ -9,30 +9,30 @@
 
 enum {
     /* A node opens two connections to each peer: one for control messages and one for bulk data. */
-    LANES_OUT = 2,
+    CONNECTIONS_TO_PEER = 2,
     /* Each peer opens two connections to this node.  Allow for twice as many, because a peer may
      * reconnect before its old connections have closed. */
-    LANES_IN = 4,
+    CONNECTIONS_FROM_PEER = 4,
     /* The raft port also gets 1/16 of the descriptors beyond the minimum, for connections from
      * nodes that are not members. */
-    PLENTY = 16,
+    NON_MEMBERS_PART = 16,
 };
 
 bool descriptors_share(uint64_t limit, uint32_t n_peers, uint32_t http_threads,
                        uint32_t clients_wanted, struct descriptors *out)
 {
-    uint64_t in = LANES_IN * (uint64_t)n_peers + DESCRIPTORS_NON_MEMBERS;
-    uint64_t kept = DESCRIPTORS_OWN + DESCRIPTORS_HTTP_THREAD * (uint64_t)http_threads +
-                    LANES_OUT * (uint64_t)n_peers + in;
-    out->needed = kept + DESCRIPTORS_CLIENTS_MIN;
+    uint64_t incoming = CONNECTIONS_FROM_PEER * (uint64_t)n_peers + DESCRIPTORS_NON_MEMBERS;
+    uint64_t reserved = DESCRIPTORS_OWN + DESCRIPTORS_HTTP_THREAD * (uint64_t)http_threads +
+                        CONNECTIONS_TO_PEER * (uint64_t)n_peers + incoming;
+    out->needed = reserved + DESCRIPTORS_CLIENTS_MIN;
     if (limit < out->needed)
         return false;
-    uint64_t more = (limit - out->needed) / PLENTY;
-    if (in + more > DESCRIPTORS_PEERS_MAX)
-        more = in < DESCRIPTORS_PEERS_MAX ? DESCRIPTORS_PEERS_MAX - in : 0;
-    uint64_t left = limit - kept - more;
-    out->from_peers = (uint32_t)(in + more);
-    out->clients = left < clients_wanted ? (uint32_t)left : clients_wanted;
+    uint64_t for_non_members = (limit - out->needed) / NON_MEMBERS_PART;
+    if (incoming + for_non_members > DESCRIPTORS_PEERS_MAX)
+        for_non_members = incoming < DESCRIPTORS_PEERS_MAX ? DESCRIPTORS_PEERS_MAX - incoming : 0;
+    uint64_t for_clients = limit - reserved - for_non_members;
+    out->from_peers = (uint32_t)(incoming + for_non_members);
+    out->clients = for_clients < clients_wanted ? (uint32_t)for_clients : clients_wanted;
     return true;
 }
 

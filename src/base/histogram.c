@@ -3,16 +3,22 @@
  * to 63 are 2 wide, and so on. */
 #include <holdfast/histogram.h>
 
+enum { STEP_BITS = 4 };
+_Static_assert(1 << STEP_BITS == HISTOGRAM_STEPS, "STEP_BITS must match HISTOGRAM_STEPS");
+
 static unsigned bucket_of(uint64_t value)
 {
     if (value < HISTOGRAM_STEPS)
         return (unsigned)value;
     /* `doubling` numbers the ranges between powers of two: 1 is 16 to 31, 2 is 32 to 63, and so
      * on. */
-    unsigned doubling = 63 - (unsigned)__builtin_clzll(value) - 3;
+    unsigned highest_bit = 63 - (unsigned)__builtin_clzll(value);
+    unsigned doubling = highest_bit - STEP_BITS + 1;
     if (doubling > HISTOGRAM_DOUBLINGS)
         return HISTOGRAM_BUCKETS - 1;
-    return doubling * HISTOGRAM_STEPS + (unsigned)(value >> (doubling - 1) & (HISTOGRAM_STEPS - 1));
+    /* The four bits below the highest one select the bucket within the range. */
+    unsigned step = (unsigned)(value >> (highest_bit - STEP_BITS)) % HISTOGRAM_STEPS;
+    return doubling * HISTOGRAM_STEPS + step;
 }
 
 /* Returns the largest value that is counted in `bucket`. */

@@ -154,7 +154,8 @@ void job_queue_release(struct job_queue *queue, struct job_record *record)
 void job_queue_join(struct job_queue *queue, struct job_list *taken, struct blob *all)
 {
     all->size = 0;
-    for (struct job_record *record; (record = job_list_pop(taken)) != NULL;) {
+    while (!STAILQ_EMPTY(taken)) {
+        struct job_record *record = job_list_pop(taken);
         memcpy(all->data + all->size, record->data, record->size);
         all->size += record->size;
         job_queue_release(queue, record);

@@ -136,7 +136,10 @@ static void *run(void *arg)
 {
     uint64_t reported = 0;
     struct job_list taken = STAILQ_HEAD_INITIALIZER(taken);
-    for (struct job_record *line; (line = job_queue_next(&queue.lines, &taken)) != NULL;) {
+    for (;;) {
+        struct job_record *line = job_queue_next(&queue.lines, &taken);
+        if (line == NULL)
+            break;
         bool written = write_line(line->data, line->size);
         bool is_last = queue.lines.record_bytes == line->size;
         uint64_t dropped = queue.dropped;
@@ -218,7 +221,8 @@ static size_t format_text(char line[LOG_LINE_MAX], const char *when, enum log_le
     int printed =
         snprintf(line, LOG_LINE_MAX - 1, "%s %-5s %s%s%s%s%s", when, level_names[level], node_name,
                  node_name[0] ? " " : "", sentence, pairs[0] ? " " : "", pairs);
-    size_t used = printed < 0 ? 0 : printed < LOG_LINE_MAX - 1 ? (size_t)printed : LOG_LINE_MAX - 2;
+    const size_t text_max = LOG_LINE_MAX - sizeof "\n";
+    size_t used = printed < 0 ? 0 : (size_t)min_u64((uint64_t)printed, text_max);
     for (size_t i = 0; i < used; i++)
         if ((unsigned char)line[i] < ' ')
             line[i] = ' ';

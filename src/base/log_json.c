@@ -58,13 +58,17 @@ static bool read_pair(const char *format, struct pair *out)
     const char *end = quoted ? strchr(value + 1, '"') : value + strcspn(value, " ");
     if (end == NULL)
         return false;
-    out->value = value + quoted;
+    out->value = quoted ? value + 1 : value;
     out->value_end = end;
-    end += quoted;
-    size_t flags = *value == '%' ? 1 + strspn(value + 1, "hlzj") : 0;
-    out->number =
-        flags > 0 && (value[flags] == 'u' || value[flags] == 'd') && value + flags + 1 == end;
-    out->next = end + (*end == ' ');
+    if (quoted)
+        end++;
+    /* The value is a number if it is exactly one integer conversion, such as %d or %llu. */
+    out->number = false;
+    if (*value == '%') {
+        const char *conversion = value + 1 + strspn(value + 1, "hlzj");
+        out->number = (*conversion == 'u' || *conversion == 'd') && conversion + 1 == end;
+    }
+    out->next = *end == ' ' ? end + 1 : end;
     return true;
 }
 

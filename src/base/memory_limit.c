@@ -12,7 +12,12 @@
 #include <unistd.h>
 
 enum {
-    MMAP_THRESHOLD = 256 * 1024,
+    /* With less memory than this, malloc returns large blocks to the kernel at once. */
+    MEMORY_SCARCE = MEMORY_AMPLE / 4,
+    /* malloc gives a block of this size or more its own mapping, which free() unmaps.  The first
+     * threshold applies if memory is scarce, and the second otherwise. */
+    MMAP_THRESHOLD_SCARCE = 256 * 1024,
+    MMAP_THRESHOLD = 4 * 1024 * 1024,
     /* With ample memory, malloc keeps up to this much free memory at the top of each of its heaps,
      * instead of returning it to the kernel. */
     KEPT_FREE_BYTES = 16 * 1024 * 1024,
@@ -52,14 +57,14 @@ void memory_set_limit(uint64_t bytes)
      * one. */
     if (bytes < MEMORY_AMPLE)
         mallopt(M_ARENA_MAX, 1);
-    if (bytes < MEMORY_AMPLE / 4) {
+    if (bytes < MEMORY_SCARCE) {
         /* Memory is very scarce, so allocate large blocks with mmap.  free() then returns them to
          * the kernel at once. */
-        mallopt(M_MMAP_THRESHOLD, MMAP_THRESHOLD);
+        mallopt(M_MMAP_THRESHOLD, MMAP_THRESHOLD_SCARCE);
     } else {
         /* Keep freed blocks for reuse.  Otherwise the buffer of each batch, and of each page of a
          * list, would be fresh memory from the kernel, and cause page faults again. */
-        mallopt(M_MMAP_THRESHOLD, KEPT_FREE_BYTES / 4);
+        mallopt(M_MMAP_THRESHOLD, MMAP_THRESHOLD);
         mallopt(M_TRIM_THRESHOLD, (int)memory_budget(KEPT_FREE_BYTES));
     }
 #endif

@@ -38,7 +38,8 @@ static struct {
 
 void overload_record(enum overload limit)
 {
-    uint64_t now_ms = clock_monotonic_ms(), count = ++records[limit].count;
+    uint64_t now_ms = clock_monotonic_ms();
+    uint64_t count = atomic_fetch_add(&records[limit].count, 1) + 1;
     uint_fast64_t quiet_until_ms = records[limit].quiet_until_ms;
     records[limit].recent_until_ms = now_ms + RECENT_MS;
     if (now_ms >= quiet_until_ms &&

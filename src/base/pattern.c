@@ -28,7 +28,8 @@ void pattern_narrow(struct slice text, unsigned char buf[PATTERN_BOUNDS_SIZE], s
     struct slice first = { buf, 0 };
     size_t at = 0;
     for (; at < text.size && bytes[at] != '*'; at++) {
-        at += bytes[at] == '\\';
+        if (bytes[at] == '\\')
+            at++;
         buf[first.size++] = bytes[at];
     }
     /* A pattern without a star matches only one key.  The range of that key ends at the next
@@ -39,22 +40,36 @@ void pattern_narrow(struct slice text, unsigned char buf[PATTERN_BOUNDS_SIZE], s
     slice_narrow(lower, upper, first, end);
 }
 
+static void add_state(uint64_t *set, size_t state)
+{
+    set[state / 64] |= UINT64_C(1) << (state % 64);
+}
+
+static bool has_state(const uint64_t *set, size_t state)
+{
+    return (set[state / 64] & (UINT64_C(1) << (state % 64))) != 0;
+}
+
 void pattern_compile(struct pattern *pattern, struct slice text)
 {
     const unsigned char *bytes = text.data;
-    size_t words = pattern->words = text.size / 64 + 1, state = 0;
+    size_t words = text.size / 64 + 1;
+    size_t state = 0;
+    pattern->words = words;
     memset(pattern->stays, 0, sizeof pattern->stays);
     memset(pattern->enters, 0, 256 * words * sizeof pattern->enters[0]);
     for (size_t at = 0; at < text.size; at++) {
         if (bytes[at] == '*') {
             bool is_double = at + 1 < text.size && bytes[at + 1] == '*';
-            pattern->stays[0][state / 64] |= UINT64_C(1) << state % 64;
-            pattern->stays[1][state / 64] |= (uint64_t)is_double << state % 64;
+            add_state(pattern->stays[0], state);
+            if (is_double)
+                add_state(pattern->stays[1], state);
             continue;
         }
-        at += bytes[at] == '\\';
+        if (bytes[at] == '\\')
+            at++;
         state++;
-        pattern->enters[bytes[at] * words + state / 64] |= UINT64_C(1) << state % 64;
+        add_state(&pattern->enters[bytes[at] * words], state);
     }
     pattern->last_state = state;
 }
@@ -66,14 +81,18 @@ bool pattern_matches(const struct pattern *pattern, struct slice key, uint64_t *
     size_t at = 0;
     for (; at < key.size && any != 0; at++) {
         const uint64_t *enters = &pattern->enters[bytes[at] * pattern->words];
-        const uint64_t *stays = pattern->stays[bytes[at] == '/'];
-        uint64_t carry = any = 0;
+        const uint64_t *stays = pattern->stays[bytes[at] == '/' ? 1 : 0];
+        uint64_t carry = 0;
+        any = 0;
         for (size_t i = 0; i < pattern->words; i++) {
             uint64_t before = states[i];
-            any |= states[i] = ((before << 1 | carry) & enters[i]) | (before & stays[i]);
+            uint64_t advanced = (before << 1 | carry) & enters[i];
+            uint64_t stayed = before & stays[i];
+            states[i] = advanced | stayed;
+            any |= states[i];
             carry = before >> 63;
         }
     }
     *steps += at * pattern->words;
-    return (states[pattern->last_state / 64] >> pattern->last_state % 64 & 1) != 0;
+    return has_state(states, pattern->last_state);
 }

@@ -43,8 +43,10 @@ static bool others_have_access(int fd, const char *path, const struct stat *abou
     if (!S_ISREG(about->st_mode) || (fstatvfs(fd, &mount) == 0 && (mount.f_flag & ST_RDONLY) != 0))
         return false;
     if (is_on_group_volume(path, about))
-        return (about->st_mode & 007) != 0;
-    return (about->st_mode & (about->st_uid == 0 && geteuid() != 0 ? 027 : 077)) != 0;
+        return (about->st_mode & S_IRWXO) != 0;
+    bool group_may_read = about->st_uid == 0 && geteuid() != 0;
+    mode_t forbidden = S_IRWXO | (group_may_read ? S_IWGRP : S_IRWXG);
+    return (about->st_mode & forbidden) != 0;
 }
 
 /* Deals with a secret file that others may read, and returns false if the file stays unsafe.  If
@@ -57,7 +59,8 @@ static bool protect(int fd, const char *path, const struct stat *about)
                  "file=%s advice=\"unless the group needs it: chmod 600 %s\"", path, path);
         return true;
     }
-    if (fchmod(fd, about->st_mode & (is_on_group_volume(path, about) ? 0770 : 0700)) != 0)
+    mode_t allowed = is_on_group_volume(path, about) ? S_IRWXU | S_IRWXG : S_IRWXU;
+    if (fchmod(fd, about->st_mode & allowed) != 0)
         return false;
     log_warn("removed other users' access to a file with a secret",
              "file=%s advice=\"replace the secret unless you trust this machine's users\"", path);
@@ -75,7 +78,8 @@ static bool check_file(int fd, const char *path, bool may_protect, char *why)
         return true;
     /* Refuse a file that others may write, and do not repair its mode.  Another user may already
      * have added a token of their own to the file. */
-    if ((about.st_mode & (is_on_group_volume(path, &about) ? 002 : 022)) != 0)
+    mode_t writable_by_others = is_on_group_volume(path, &about) ? S_IWOTH : S_IWOTH | S_IWGRP;
+    if ((about.st_mode & writable_by_others) != 0)
         return reject(why,
                       "others may write to a file with a secret; check its content, then: "
                       "chmod %s '%s'",
@@ -88,7 +92,10 @@ static bool check_file(int fd, const char *path, bool may_protect, char *why)
 static bool read_open(int fd, const char *path, size_t max, char *out, size_t *size, char *why)
 {
     *size = 0;
-    for (ssize_t got; *size <= max && (got = read(fd, out + *size, max + 1 - *size)) != 0;) {
+    while (*size <= max) {
+        ssize_t got = read(fd, out + *size, max + 1 - *size);
+        if (got == 0)
+            break;
         if (got > 0)
             *size += (size_t)got;
         else if (errno != EINTR)
@@ -146,6 +153,19 @@ int file_sync_directory(const char *path)
     return code;
 }
 
+static const char *file_kind(mode_t mode)
+{
+    if (S_ISLNK(mode))
+        return "a symbolic link";
+    if (S_ISDIR(mode))
+        return "a directory";
+    if (S_ISFIFO(mode))
+        return "a pipe";
+    if (S_ISSOCK(mode))
+        return "a socket";
+    return "a device";
+}
+
 bool file_is_replaceable(const char *path, char *why)
 {
     struct stat found;
@@ -153,12 +173,8 @@ bool file_is_replaceable(const char *path, char *why)
         /* If lstat failed for a reason other than a missing file, the caller's write will fail too,
          * and report that reason. */
         return true;
-    const char *kind = S_ISLNK(found.st_mode)    ? "a symbolic link"
-                       : S_ISDIR(found.st_mode)  ? "a directory"
-                       : S_ISFIFO(found.st_mode) ? "a pipe"
-                       : S_ISSOCK(found.st_mode) ? "a socket"
-                                                 : "a device";
-    return reject(why, "%.500s is %s, not a regular file, and was not replaced; %s", path, kind,
+    return reject(why, "%.500s is %s, not a regular file, and was not replaced; %s", path,
+                  file_kind(found.st_mode),
                   S_ISLNK(found.st_mode) ? "name the file that it points to, or remove the link"
                                          : "name a regular file");
 }

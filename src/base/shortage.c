@@ -43,10 +43,13 @@ static bool lacks_inodes(const char *path)
 
 enum shortage shortage_of(int code, const char *path)
 {
-    return code == EDQUOT                                         ? SHORTAGE_DISK_QUOTA
-           : code == EFBIG                                        ? SHORTAGE_FILE_SIZE
-           : code == ENOSPC && path != NULL && lacks_inodes(path) ? SHORTAGE_INODES
-                                                                  : SHORTAGE_BLOCKS;
+    if (code == EDQUOT)
+        return SHORTAGE_DISK_QUOTA;
+    if (code == EFBIG)
+        return SHORTAGE_FILE_SIZE;
+    if (code == ENOSPC && path != NULL && lacks_inodes(path))
+        return SHORTAGE_INODES;
+    return SHORTAGE_BLOCKS;
 }
 
 const char *shortage_cause(enum shortage shortage)

@@ -10,7 +10,9 @@ int slice_compare(struct slice a, struct slice b)
     int order = common > 0 ? memcmp(a.data, b.data, common) : 0;
     if (order != 0)
         return order;
-    return (a.size > b.size) - (a.size < b.size);
+    if (a.size == b.size)
+        return 0;
+    return a.size > b.size ? 1 : -1;
 }
 
 bool slice_number(struct slice text, uint64_t *number)

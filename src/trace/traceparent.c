@@ -10,6 +10,10 @@
 #include <stdio.h>
 #include <string.h>
 
+/* The offsets of the trace id, the span id and the flags in the header's value. */
+enum { TRACE_AT = 3, SPAN_AT = 36, FLAGS_AT = 53 };
+enum { VERSION_FORBIDDEN = 0xff, FLAG_SAMPLED = 1 };
+
 static bool read_hex(const char *text, unsigned char *out, size_t size)
 {
     /* The standard forbids a trace id or span id of all zeros.  The version and the flags, which
@@ -22,16 +26,21 @@ bool trace_parse(const char *header, struct trace_context *out)
 {
     unsigned char version, flags;
     size_t size = strlen(header);
-    if (size < TRACE_PARENT_SIZE || header[2] != '-' || header[35] != '-' || header[52] != '-' ||
-        !read_hex(header, &version, 1) || version == 0xff ||
-        !read_hex(header + 3, out->trace, 16) || !read_hex(header + 36, out->span, 8) ||
-        !read_hex(header + 53, &flags, 1))
+    if (size < TRACE_PARENT_SIZE)
+        return false;
+    if (header[TRACE_AT - 1] != '-' || header[SPAN_AT - 1] != '-' || header[FLAGS_AT - 1] != '-')
+        return false;
+    if (!read_hex(header, &version, 1) || version == VERSION_FORBIDDEN)
+        return false;
+    if (!read_hex(header + TRACE_AT, out->trace, sizeof out->trace) ||
+        !read_hex(header + SPAN_AT, out->span, sizeof out->span) ||
+        !read_hex(header + FLAGS_AT, &flags, 1))
         return false;
     /* Version 0 must end after the flags.  A later version may add fields after another dash, which
      * we ignore. */
     if (size > TRACE_PARENT_SIZE && (version == 0 || header[TRACE_PARENT_SIZE] != '-'))
         return false;
-    out->sampled = (flags & 1) != 0;
+    out->sampled = (flags & FLAG_SAMPLED) != 0;
     return true;
 }
 

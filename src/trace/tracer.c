@@ -206,8 +206,10 @@ static void export(struct tracer *tracer, const struct trace_span *spans, size_t
     otlp_write(&body, tracer->node, spans, n);
     const char *why = post(tracer, json_slice(&body), last, text);
     json_fini(&body);
-    tracer->exported += why == NULL ? n : 0;
-    tracer->dropped += why != NULL ? n : 0;
+    if (why == NULL)
+        tracer->exported += n;
+    else
+        tracer->dropped += n;
     uint64_t now_ms = clock_monotonic_ms();
     if (why != NULL && (tracer->logged_ms == 0 || now_ms - tracer->logged_ms > LOG_AGAIN_MS)) {
         tracer->logged_ms = now_ms;

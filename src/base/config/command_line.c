@@ -36,7 +36,8 @@ static void print_usage(const char *name, const struct usage *usage, bool all)
     const char *arguments = usage->arguments;
     printf("usage: holdfast %s [FLAGS]%s%s\n\n%s\n\n", name, arguments[0] != '\0' ? " " : "",
            arguments, usage->summary);
-    printf("  %-*s  this text\n", flags_print(stdout, usage->flags, usage->groups, all), "--help");
+    int name_width = flags_print(stdout, usage->flags, usage->groups, all);
+    printf("  %-*s  this text\n", name_width, "--help");
     if (usage->exit_status != NULL)
         printf("\nexit status: %s\n", usage->exit_status);
 }

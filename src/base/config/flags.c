@@ -81,10 +81,13 @@ static const struct flag *next_of(const struct flag *flag, unsigned groups)
 
 bool flags_list_has(const char *names, const char *name)
 {
-    for (size_t size; *names != '\0'; names += size + (names[size] == ' ')) {
-        size = strcspn(names, " ");
+    while (*names != '\0') {
+        size_t size = strcspn(names, " ");
         if (strncmp(names, name, size) == 0 && name[size] == '\0')
             return true;
+        names += size;
+        if (*names == ' ')
+            names++;
     }
     return false;
 }
@@ -217,8 +220,10 @@ static enum flags_end unknown(const struct flag *flags, unsigned groups, const c
  * such as -5 or -.5 are arguments, although they begin with a dash. */
 static bool is_argument(const char *word)
 {
-    const char *digit = word + 1 + (word[0] == '-' && word[1] == '.');
-    return word[0] != '-' || word[1] == '\0' || (*digit >= '0' && *digit <= '9');
+    if (word[0] != '-' || word[1] == '\0')
+        return true;
+    const char *digit = word[1] == '.' ? word + 2 : word + 1;
+    return *digit >= '0' && *digit <= '9';
 }
 
 static bool is_flag(const struct flag *flags, unsigned groups, const char *word)
@@ -257,8 +262,10 @@ enum flags_end flags_read(const struct flag *flags, unsigned groups, int *argc, 
         /* Take the value from the next word, unless that word is a flag.  For example, etcdctl's
          * --prefix takes no value, so its users may type "--prefix --count".  That must be an
          * error, and not set the prefix to "--count". */
-        if (value == NULL && ++i < *argc && !is_flag(flags, groups, argv[i]))
+        if (value == NULL && i + 1 < *argc && !is_flag(flags, groups, argv[i + 1])) {
+            i++;
             value = argv[i];
+        }
         if (value == NULL) {
             snprintf(why, WHY_MAX, "--%s needs a value, as in --%s=%s", flag->name, flag->name,
                      flag->argument);

@@ -54,7 +54,8 @@ bool settings_read(const char *path, settings_set_fn *set, void *arg, char *why)
     errno = 0;
     while (ok && getline(&line, &capacity, file) >= 0) {
         char where[300];
-        snprintf(where, sizeof where, "%.250s:%u", path, ++number);
+        number++;
+        snprintf(where, sizeof where, "%.250s:%u", path, number);
         ok = read_line(line, where, set, arg, why);
     }
     if (ok && ferror(file))

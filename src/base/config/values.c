@@ -23,6 +23,9 @@ bool reject(char *why, const char *format, ...)
 
 enum { MILLION = 1000 * 1000 };
 
+/* The characters that are allowed in the name of a node, and in the name of an SRV record. */
+#define NAME_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-"
+
 /* Parses the decimal digits at the start of *text, and advances *text past them.  Returns false if
  * there is no digit, or the number overflows. */
 static bool take_number(const char **text, uint64_t *number)
@@ -42,7 +45,10 @@ static uint64_t size_factor(const char *unit)
         unit += toupper((unsigned char)unit[1]) == 'I' ? 2 : 1;
     if (*unit != '\0' && strcasecmp(unit, "B") != 0)
         return 0;
-    return prefix != NULL ? 1ULL << 10 * (prefix - prefixes + 1) : 1;
+    if (prefix == NULL)
+        return 1;
+    unsigned power_of_1024 = (unsigned)(prefix - prefixes) + 1;
+    return 1ULL << (10 * power_of_1024);
 }
 
 static void print_duration(uint64_t ms, char out[32])
@@ -80,7 +86,8 @@ bool value_duration_range(const char *text, uint64_t min_ms, uint64_t max_ms, ui
     static const char number[] = "0123456789.";
     char low[128];
     size_t size = strcspn(text, "-");
-    const char *high = text + size + (text[size] == '-'), *unit = high + strspn(high, number);
+    const char *high = text[size] == '-' ? text + size + 1 : text + size;
+    const char *unit = high + strspn(high, number);
     if (strspn(text, number) < size || strpbrk(unit, number) != NULL)
         /* In "150-300ms", the first number borrows the unit of the second.  It borrows nothing if
          * it has a unit of its own, or if the second duration has several units, as in "1m30s". */
@@ -125,8 +132,12 @@ static uint64_t take_millionths(const char **text)
     uint64_t millionths = 0;
     if (**text != '.' || !isdigit((unsigned char)(*text)[1]))
         return 0;
-    for (uint64_t weight = MILLION / 10; isdigit((unsigned char)*++*text); weight /= 10)
-        millionths += weight * (uint64_t)(**text - '0');
+    const char *digit = *text + 1;
+    for (uint64_t weight = MILLION / 10; isdigit((unsigned char)*digit); weight /= 10) {
+        millionths += weight * (uint64_t)(*digit - '0');
+        digit++;
+    }
+    *text = digit;
     return millionths;
 }
 
@@ -144,7 +155,8 @@ bool value_size(const char *text, uint64_t min, uint64_t max, uint64_t *bytes, c
 {
     const char *at = text;
     bool has_number = take_number(&at, bytes);
-    uint64_t millionths = take_millionths(&at), unit = size_factor(at);
+    uint64_t millionths = take_millionths(&at);
+    uint64_t unit = size_factor(at);
     if (!has_number || unit == 0 || *bytes > UINT64_MAX / unit || (millionths > 0 && unit == 1))
         return reject(why,
                       "\"%.100s\" is not a size: write a whole number of bytes, or with a "
@@ -187,7 +199,7 @@ bool value_choice(const char *text, const char *const *words, size_t *index, cha
 bool value_name(const char *text, char out[NODE_NAME_MAX + 1], char *why)
 {
     size_t size = strlen(text);
-    size_t ok = strspn(text, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-");
+    size_t ok = strspn(text, NAME_CHARACTERS);
     if (size == 0 || size > NODE_NAME_MAX || ok != size || strcmp(text, ".") == 0 ||
         strcmp(text, "..") == 0) {
         return reject(why,
@@ -262,12 +274,16 @@ bool value_discover(const char *text, struct discover_source *out, char *why)
     memset(out, 0, sizeof *out);
     if (text[0] == '\0')
         return true;
-    if (srv)
-        snprintf(host, sizeof host, "%s", text + 8);
-    size_t size = srv ? strlen(text + 8) : 1;
-    if ((!srv && strncmp(text, "dns:", 4) != 0) || size == 0 || size >= sizeof host ||
-        (srv && strspn(host, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-") !=
-                    size)) {
+    bool is_valid;
+    if (srv) {
+        const char *name = text + strlen("dns-srv:");
+        size_t size = strlen(name);
+        is_valid = size > 0 && size < sizeof host && strspn(name, NAME_CHARACTERS) == size;
+        snprintf(host, sizeof host, "%s", name);
+    } else {
+        is_valid = strncmp(text, "dns:", 4) == 0;
+    }
+    if (!is_valid) {
         return reject(why,
                       "\"%.100s\" is not a discovery source: write dns:NAME:PORT, such as "
                       "dns:holdfast.default.svc:9001, or dns-srv:NAME, such as "

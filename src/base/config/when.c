@@ -22,7 +22,8 @@ static bool take_field(const char **at, int digits, int min, int max, int *out)
     for (*out = 0; digits > 0; digits--) {
         if (!isdigit((unsigned char)**at))
             return false;
-        *out = *out * 10 + *(*at)++ - '0';
+        *out = *out * 10 + (**at - '0');
+        (*at)++;
     }
     return *out >= min && *out <= max;
 }
@@ -30,7 +31,8 @@ static bool take_field(const char **at, int digits, int min, int max, int *out)
 static bool take_one_of(const char **at, const char *characters)
 {
     bool found = **at != '\0' && strchr(characters, **at) != NULL;
-    *at += found;
+    if (found)
+        (*at)++;
     return found;
 }
 
@@ -70,8 +72,10 @@ static bool take_seconds(const char **at, int *ms)
     if (!take_one_of(at, "."))
         return true;
     const char *first = *at;
-    for (int weight = 100; isdigit((unsigned char)**at); weight /= 10)
-        *ms += weight * (*(*at)++ - '0');
+    for (int weight = 100; isdigit((unsigned char)**at); weight /= 10) {
+        *ms += weight * (**at - '0');
+        (*at)++;
+    }
     return *at > first;
 }
 

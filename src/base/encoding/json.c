@@ -193,16 +193,19 @@ static bool is_plain(unsigned char c)
 size_t json_plain_prefix(const unsigned char *bytes, size_t size)
 {
     signed char __attribute__((vector_size(16))) block;
-    uint64_t odd[2];
+    uint64_t not_plain[2];
     size_t at = 0;
 
     for (; at < size - size % sizeof block; at += sizeof block) {
         memcpy(&block, bytes + at, sizeof block);
         block = ((block ^ 2) <= ' ') | (block == '\\');
-        memcpy(odd, &block, sizeof odd);
-        if ((odd[0] | odd[1]) != 0)
-            return at + (odd[0] == 0 ? 8 : 0) +
-                   (size_t)__builtin_ctzll(le64toh(odd[0] == 0 ? odd[1] : odd[0])) / 8;
+        memcpy(not_plain, &block, sizeof not_plain);
+        if ((not_plain[0] | not_plain[1]) != 0) {
+            /* Each byte that is not plain has become 0xff.  Find the first of them. */
+            size_t half = not_plain[0] != 0 ? 0 : 1;
+            size_t byte_in_half = (size_t)__builtin_ctzll(le64toh(not_plain[half])) / 8;
+            return at + half * sizeof not_plain[0] + byte_in_half;
+        }
     }
     while (at < size && is_plain(bytes[at]))
         at++;
@@ -261,10 +264,13 @@ static struct slice begin_string(struct json *json, const char *name, struct sli
 void json_string(struct json *json, const char *name, struct slice text)
 {
     struct slice rest = begin_string(json, name, text, json_plain_prefix(text.data, text.size));
-    const unsigned char *at = rest.data, *invalid;
+    const unsigned char *at = rest.data;
     size_t left = rest.size;
 
-    while (left > 0 && (invalid = u8_check(at, left)) != NULL) {
+    while (left > 0) {
+        const unsigned char *invalid = u8_check(at, left);
+        if (invalid == NULL)
+            break;
         append_utf8(json, at, (size_t)(invalid - at));
         append(json, "\\ufffd", 6);
         left -= (size_t)(invalid - at) + 1;

@@ -18,14 +18,17 @@ uint64_t lock_key_lease(struct slice key)
 {
     char given[LOCK_KEY_SUFFIX_MAX + 1] = "", canonical[LOCK_KEY_SUFFIX_MAX + 1];
     const char *slash = key.size > 0 ? memrchr(key.data, '/', key.size) : NULL;
-    size_t size = slash != NULL ? key.size - (size_t)(slash - (const char *)key.data) : SIZE_MAX;
+    if (slash == NULL)
+        return 0;
+    size_t size = key.size - (size_t)(slash - (const char *)key.data);
     if (size > LOCK_KEY_SUFFIX_MAX)
         return 0;
     memcpy(given, slash, size);
     uint64_t lease = strtoull(given + 1, NULL, 16);
-    return lease != 0 && lock_key_suffix(lease, canonical) == size && strcmp(given, canonical) == 0
-               ? lease
-               : 0;
+    /* strtoull accepts many spellings of a number, such as "0x1f" or "01F".  Only the spelling that
+     * lock_key_suffix writes makes a lock key. */
+    bool is_canonical = lock_key_suffix(lease, canonical) == size && strcmp(given, canonical) == 0;
+    return is_canonical ? lease : 0;
 }
 
 bool lock_key_is_unambiguous(struct slice key)

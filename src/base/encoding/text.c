@@ -55,12 +55,14 @@ void text_shell_word(FILE *out, const char *before, struct slice word, bool perc
     fputs(quoted ? "'" : "", out);
 }
 
+#define LAST_SECOND_OF_9999 UINT64_C(253402300799)
+
 const char *text_time(uint64_t ms, char out[TEXT_TIME_MAX])
 {
     struct tm parts;
     char text[TEXT_TIME_MAX / 2 + 4];
     time_t seconds = (time_t)(ms / 1000);
-    if (ms / 1000 > 253402300799 || gmtime_r(&seconds, &parts) == NULL ||
+    if (ms / 1000 > LAST_SECOND_OF_9999 || gmtime_r(&seconds, &parts) == NULL ||
         strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &parts) == 0)
         /* A time after the year 9999 has no such date format, so print the raw milliseconds. */
         snprintf(out, TEXT_TIME_MAX, "%" PRIu64 "ms", ms);
@@ -140,41 +142,66 @@ static bool take_term(struct slice *text, uint64_t *ms, uint64_t *ns)
         *text = slice_of((const char *)text->data + 1, text->size - 1);
         fraction = take_run(text, true);
     }
-    uint64_t unit = unit_ns(take_run(text, false)), number = 0, part = 0, whole_ms;
-    if (unit == 0 || (whole.size > 0 ? !slice_number(whole, &number) : fraction.size == 0))
+    uint64_t unit = unit_ns(take_run(text, false));
+    uint64_t number = 0;
+    bool has_number = whole.size > 0 ? slice_number(whole, &number) : fraction.size > 0;
+    if (unit == 0 || !has_number)
         return false;
     /* Convert the fraction to nanoseconds, rounding up.  Going from the last digit to the first
-     * keeps `part` small, so any number of digits works without overflow. */
-    for (size_t i = fraction.size; i-- > 0;)
-        part = (part + unit * (uint64_t)(((const char *)fraction.data)[i] - '0') + 9) / 10;
+     * keeps the sum small, so any number of digits works without overflow. */
+    const char *fraction_digits = fraction.data;
+    uint64_t fraction_ns = 0;
+    for (size_t i = fraction.size; i > 0; i--) {
+        uint64_t digit = (uint64_t)(fraction_digits[i - 1] - '0');
+        fraction_ns = howmany(fraction_ns + unit * digit, 10);
+    }
     /* number * unit, in nanoseconds, may not fit into 64 bits.  So split both factors at NS_PER_MS,
      * and multiply the pieces separately. */
-    part += *ns + number % NS_PER_MS * (unit % NS_PER_MS);
-    *ns = part % NS_PER_MS;
-    part = part / NS_PER_MS + number / NS_PER_MS * (unit % NS_PER_MS);
-    return !__builtin_mul_overflow(number, unit / NS_PER_MS, &whole_ms) &&
-           !__builtin_add_overflow(*ms, whole_ms, ms) && !__builtin_add_overflow(*ms, part, ms);
+    uint64_t unit_whole_ms = unit / NS_PER_MS;
+    uint64_t unit_rest_ns = unit % NS_PER_MS;
+    uint64_t sum_ns = *ns + fraction_ns + number % NS_PER_MS * unit_rest_ns;
+    uint64_t carried_ms = sum_ns / NS_PER_MS + number / NS_PER_MS * unit_rest_ns;
+    uint64_t whole_ms;
+    *ns = sum_ns % NS_PER_MS;
+    return !__builtin_mul_overflow(number, unit_whole_ms, &whole_ms) &&
+           !__builtin_add_overflow(*ms, whole_ms, ms) &&
+           !__builtin_add_overflow(*ms, carried_ms, ms);
 }
 
 bool text_read_duration(struct slice text, uint64_t *ms)
 {
     uint64_t ns = 0;
     *ms = 0;
-    if (text.size == 0 || slice_equal(text, slice_text("0")))
-        return text.size > 0;
-    while (text.size > 0)
-        if (!take_term(&text, ms, &ns) || *ms > (uint64_t)INT64_MAX - (ns > 0))
+    if (text.size == 0)
+        return false;
+    if (slice_equal(text, slice_text("0")))
+        return true;
+    while (text.size > 0) {
+        if (!take_term(&text, ms, &ns))
             return false;
-    *ms += ns > 0;
+        /* Leftover nanoseconds are rounded up below, which needs room for one more millisecond. */
+        uint64_t max_ms = ns > 0 ? INT64_MAX - 1 : INT64_MAX;
+        if (*ms > max_ms)
+            return false;
+    }
+    if (ns > 0)
+        *ms += 1;
     return true;
 }
 
 const char *text_counted(uint64_t n, const char *noun, char out[TEXT_COUNTED_MAX])
 {
     int size = (int)strlen(noun);
-    bool ies = n != 1 && noun[size - 1] == 'y' && strchr("aeou", noun[size - 2]) == NULL;
-    const char *ending = n == 1 ? "" : ies ? "ies" : noun[size - 1] == 's' ? "es" : "s";
-    snprintf(out, TEXT_COUNTED_MAX, "%" PRIu64 " %.*s%s", n, size - ies, noun, ending);
+    const char *ending;
+    if (n == 1) {
+        ending = "";
+    } else if (noun[size - 1] == 'y' && strchr("aeou", noun[size - 2]) == NULL) {
+        size--; /* "entry" becomes "entries", but "key" becomes "keys". */
+        ending = "ies";
+    } else {
+        ending = noun[size - 1] == 's' ? "es" : "s";
+    }
+    snprintf(out, TEXT_COUNTED_MAX, "%" PRIu64 " %.*s%s", n, size, noun, ending);
     return out;
 }
 
@@ -209,7 +236,7 @@ size_t text_distance(struct slice a, struct slice b)
         size_t *now = rows[i % 3], *before = rows[(i - 1) % 3], *older = rows[(i + 1) % 3];
         now[0] = i;
         for (size_t j = 1; j <= b.size; j++) {
-            size_t replaced = before[j - 1] + (from[i - 1] != to[j - 1]);
+            size_t replaced = before[j - 1] + (from[i - 1] == to[j - 1] ? 0 : 1);
             size_t best = MIN(replaced, MIN(before[j], now[j - 1]) + 1);
             if (i > 1 && j > 1 && from[i - 1] == to[j - 2] && from[i - 2] == to[j - 1])
                 best = MIN(best, older[j - 2] + 1);
