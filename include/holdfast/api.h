@@ -8,11 +8,11 @@
 #define HOLDFAST_API_H
 
 #include <holdfast/admission.h>
-#include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/node.h>
 #include <holdfast/op.h>
 #include <holdfast/peer.h>
+#include <holdfast/slice.h>
 #include <holdfast/trace.h>
 
 #include <cjson/cJSON.h>

@@ -11,8 +11,8 @@
 #define HOLDFAST_AUTH_H
 
 #include <holdfast/blob.h>
-#include <holdfast/err.h>
 #include <holdfast/limits.h>
+#include <holdfast/slice.h>
 
 /* ---- credentials */
 
@@ -111,9 +111,6 @@ struct auth_permission {
     struct slice end;
 };
 
-/* Turns a GRANT_RANGE permission into a GRANT_PREFIX one if its range covers exactly one prefix.
- * Granting and revoking compare permissions field by field, so the same keys must have one form. */
-void auth_simplify(struct auth_permission *permission);
 /* Returns true if the permission is for an empty range, so that granting it would have no
  * effect. */
 bool auth_covers_no_key(const struct auth_permission *permission);
@@ -169,112 +166,6 @@ bool auth_token_valid(const struct auth_token *token);
 uint32_t auth_area_of(struct slice name);
 /* Returns the name of a single area, or "all" for AREA_ALL.  Returns NULL for any other mask. */
 const char *auth_area_name(uint32_t area);
-
-/* ---- edits
- *
- * An edit changes one part of a role or token, such as one permission.  So concurrent edits of the
- * same role all take effect, whereas replacing the whole role would lose all but the last. */
-
-enum auth_edit_kind {
-    /* Turns authentication on: from this log entry on, every node requires an identity. */
-    EDIT_ENABLE = 1,
-    EDIT_DISABLE,
-    /* Gives `user` a new password.  The edit carries the password's `salt` and `digest`. */
-    EDIT_SET_PASSWORD,
-    EDIT_GRANT_ROLE, /* Adds `role` to the roles of `user`. */
-    EDIT_REVOKE_ROLE,
-    EDIT_ADD_ROLE, /* Creates `role`, without any permissions. */
-    /* Adds `permission` to `role`, replacing any permission for exactly the same keys. */
-    EDIT_GRANT_PERMISSION,
-    EDIT_REVOKE_PERMISSION,
-};
-
-struct auth_edit {
-    enum auth_edit_kind kind;
-    /* The names of the user and the role that the edit concerns.  A name is empty if this kind of
-     * edit does not use it. */
-    struct slice user, role;
-    struct auth_permission permission;
-    unsigned char salt[AUTH_SALT_SIZE], digest[AUTH_DIGEST_SIZE];
-};
-
-bool auth_edit_has_user(enum auth_edit_kind kind);
-bool auth_edit_has_role(enum auth_edit_kind kind);
-bool auth_edit_has_permission(enum auth_edit_kind kind);
-bool auth_edit_valid(const struct auth_edit *edit);
-/* These two functions apply an edit to a role or to a token, which afterwards may point into the
- * edit's memory.  They return ERR_TOO_LARGE if there would be too many permissions or roles.  They
- * return ERR_CONDITION_FAILED if the permission or role to revoke was not granted. */
-enum err auth_edit_role(struct auth_role *role, const struct auth_edit *edit);
-enum err auth_edit_token(struct auth_token *token, const struct auth_edit *edit);
-bool auth_has_role(const struct auth_token *token, struct slice role);
-
-/* ---- decisions */
-
-/* A contiguous range of allowed keys, merged from one or more permissions.  It begins where the
- * permission `first` begins, and ends where the permission `last` ends. */
-struct auth_span {
-    const struct auth_permission *first, *last;
-};
-
-/* Everything that the roles of one identity allow together.  An identity may have 1,024
- * permissions, and each operation of a request must be checked.  So the permissions are sorted and
- * merged into key ranges once, and each check is a binary search.  A zeroed struct allows
- * nothing. */
-struct auth_rights {
-    uint32_t areas;
-    struct auth_spans {
-        /* The `n` allowed key ranges, in ascending order.  No two of them overlap or are
-         * adjacent. */
-        struct auth_span *at;
-        size_t n;
-    } read, write;
-};
-/* Computes the rights that the `n` roles give together.  `rights` points into the roles, so they
- * must stay valid and unchanged until auth_rights_fini. */
-void auth_rights_init(struct auth_rights *rights, const struct auth_role *const *roles, uint32_t n);
-void auth_rights_fini(struct auth_rights *rights);
-
-bool auth_allows_key(const struct auth_rights *rights, enum auth_access access, struct slice key);
-/* Returns true if `access` is allowed on every possible key that begins with `prefix`. */
-bool auth_allows_prefix(const struct auth_rights *rights, enum auth_access access,
-                        struct slice prefix);
-/* Returns true if `access` is allowed on every possible key in [lower, upper).  An empty `upper`
- * means that the range has no end.  Several permissions may cover the range together. */
-bool auth_allows_range(const struct auth_rights *rights, enum auth_access access,
-                       struct slice lower, struct slice upper);
-/* Returns true if `access` is allowed on `key`, and then also reports how far the allowed keys
- * continue: all keys in [key, *end) are allowed.  An empty *end means that they continue without
- * end.  *end points into the roles of `rights` or into `buf`.  `key` may itself be stored in
- * `buf`. */
-bool auth_allows_from(const struct auth_rights *rights, enum auth_access access, struct slice key,
-                      unsigned char buf[KEY_SIZE_MAX + 1], struct slice *end);
-/* Narrows the key range [*lower, *upper) to its first contiguous part that is readable, or to its
- * last such part if `backward` is true.  The new bounds may point into the roles of `rights` or
- * into `buf`.  Returns false, and leaves the bounds unchanged, if no key in the range is
- * readable. */
-bool auth_narrow_to_readable(const struct auth_rights *rights, bool backward,
-                             unsigned char buf[KEY_SIZE_MAX + 1], struct slice *lower,
-                             struct slice *upper);
-
-/* Returns true if `rights` includes every administrative area in the mask `areas`. */
-bool auth_allows_areas(const struct auth_rights *rights, uint32_t areas);
-
-/* The auth_describe_* functions name a missing permission, for an error message that begins with
- * "this needs".  Long keys are truncated, and bytes outside printable ASCII appear as \xNN.
- * Examples:
- *
- *     write on key "app/a"
- *     read on prefix "app/"
- *     read on all keys
- *     read on keys from "a" to "b"
- *     admin on "members" */
-enum { AUTH_WHY_MAX = 240 };
-void auth_describe_key(enum auth_access access, struct slice key, char out[AUTH_WHY_MAX + 1]);
-void auth_describe_prefix(enum auth_access access, struct slice prefix, char out[AUTH_WHY_MAX + 1]);
-void auth_describe_range(enum auth_access access, struct slice lower, struct slice upper,
-                         char out[AUTH_WHY_MAX + 1]);
-void auth_describe_areas(uint32_t areas, char out[AUTH_WHY_MAX + 1]);
 
 /* ---- what a request needs besides permissions on the keys that it names */
 

@@ -5,7 +5,7 @@
 #ifndef HOLDFAST_BASE64_H
 #define HOLDFAST_BASE64_H
 
-#include <holdfast/blob.h>
+#include <holdfast/slice.h>
 
 enum base64_kind { BASE64_STANDARD, BASE64_URL };
 

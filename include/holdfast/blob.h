@@ -1,22 +1,12 @@
-/* blob.h - the two ways in which Holdfast passes bytes around.  A `struct slice` points to bytes
- * that belong to someone else.  A `struct blob` owns its bytes and counts its references, so that
- * several modules and threads can share one value without copying it. */
+/* blob.h - a blob owns some bytes and counts its references, so that several modules and threads
+ * can share one value without copying it.  This header also has the allocation functions that
+ * exit the process when memory is exhausted. */
 #ifndef HOLDFAST_BLOB_H
 #define HOLDFAST_BLOB_H
 
-#include <endian.h>
-#include <stdatomic.h>
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <string.h>
+#include <holdfast/slice.h>
 
-/* A pointer to borrowed bytes, with their size.  A function that returns a slice documents how long
- * the bytes stay valid.  `data` may be NULL if `size` is 0. */
-struct slice {
-    const void *data;
-    size_t size;
-};
+#include <stdatomic.h>
 
 /* Bytes with a reference count.  The creator fills in the bytes before it shares the blob, and they
  * never change afterwards.  The count is atomic, so any thread may hold a reference. */
@@ -45,82 +35,9 @@ void *memory_new_array(size_t count, size_t size);
 void *memory_grow(void *old, size_t count, size_t size);
 char *memory_strdup(const char *text);
 
-static inline struct slice slice_of(const void *data, size_t size)
-{
-    return (struct slice){ data, size };
-}
-
-static inline struct slice slice_text(const char *text)
-{
-    return (struct slice){ text, strlen(text) };
-}
-
 static inline struct slice blob_slice(const struct blob *blob)
 {
     return (struct slice){ blob->data, blob->size };
 }
-
-/* Copies `bytes` to `out`, and returns the address just after the copy.  Unlike memcpy, this
- * function accepts a NULL source if the size is 0. */
-static inline void *slice_copy(void *out, struct slice bytes)
-{
-    if (bytes.size == 0)
-        return out;
-    return (char *)memcpy(out, bytes.data, bytes.size) + bytes.size;
-}
-
-static inline bool slice_equal(struct slice a, struct slice b)
-{
-    return a.size == b.size && (a.size == 0 || memcmp(a.data, b.data, a.size) == 0);
-}
-
-static inline bool slice_has_prefix(struct slice bytes, struct slice prefix)
-{
-    return bytes.size >= prefix.size &&
-           (prefix.size == 0 || memcmp(bytes.data, prefix.data, prefix.size) == 0);
-}
-
-/* The next four functions read and write an unsigned number that is stored in `size` bytes, at most
- * 8.  The address need not be aligned. */
-static inline uint64_t little_endian_get(const void *bytes, size_t size)
-{
-    uint64_t number = 0;
-    memcpy(&number, bytes, size);
-    return le64toh(number);
-}
-
-static inline void little_endian_put(void *out, uint64_t number, size_t size)
-{
-    number = htole64(number);
-    memcpy(out, &number, size);
-}
-
-static inline uint64_t big_endian_get(const void *bytes, size_t size)
-{
-    uint64_t number = 0;
-    memcpy((char *)&number + sizeof number - size, bytes, size);
-    return be64toh(number);
-}
-
-static inline void big_endian_put(void *out, uint64_t number, size_t size)
-{
-    number = htobe64(number);
-    memcpy(out, (char *)&number + sizeof number - size, size);
-}
-
-/* Compares two slices byte by byte, and returns a negative number, 0 or a positive number, as
- * memcmp does.  A prefix sorts before the longer slice.  This is LMDB's default order of keys. */
-int slice_compare(struct slice a, struct slice b);
-/* Returns the smallest key that is greater than all keys that begin with `prefix`.  For "app/",
- * that key is "app0".  The result is stored in `out`, which must hold prefix.size bytes.  The
- * result is empty if no such key exists, because the prefix is empty or has only 0xff bytes. */
-struct slice slice_prefix_end(struct slice prefix, unsigned char *out);
-/* Intersects the key range [*lower, *upper) with the range [from, to), and stores the intersection
- * in *lower and *upper.  An empty slice means that the range has no bound on that side.  Returns
- * false if the intersection contains no key. */
-bool slice_narrow(struct slice *lower, struct slice *upper, struct slice from, struct slice to);
-/* Parses `text` as an unsigned decimal number.  Returns false, and leaves *number unchanged, if the
- * text is empty, has anything but digits, or overflows 64 bits. */
-bool slice_number(struct slice text, uint64_t *number);
 
 #endif

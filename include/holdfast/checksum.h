@@ -3,7 +3,7 @@
 #ifndef HOLDFAST_CHECKSUM_H
 #define HOLDFAST_CHECKSUM_H
 
-#include <holdfast/blob.h>
+#include <holdfast/slice.h>
 
 /* Returns the 64-bit XXH3 hash of `bytes`.  To cover several slices, pass the checksum of one as
  * the seed of the next. */

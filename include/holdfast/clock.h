@@ -1,7 +1,7 @@
-/* clock.h - reads the system's clocks and its source of random numbers.
+/* clock.h - reads the system's clocks.
  *
- * src/raft, src/statemachine and src/node must not call these functions.  Their callers pass them
- * the time and a random seed, so that tests can replay a run exactly. */
+ * src/raft, src/statemachine and src/node must not call these functions.  Their callers pass
+ * them the time, so that tests can replay a run exactly. */
 #ifndef HOLDFAST_CLOCK_H
 #define HOLDFAST_CLOCK_H
 
@@ -18,9 +18,5 @@ uint64_t clock_boot_us(void);
 uint64_t clock_wall_ms(void); /* Returns the milliseconds since 1970-01-01 UTC. */
 /* Returns the processor time that the calling thread has used since it started. */
 uint64_t clock_thread_cpu_us(void);
-
-/* Fills `out` with `size` bytes from the kernel's cryptographic random source.  The process exits
- * if that source is unavailable. */
-void random_bytes(void *out, uint64_t size);
 
 #endif

@@ -22,6 +22,7 @@
 #include <holdfast/command_program.h>
 #include <holdfast/err.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 
 enum command_type {
     COMMAND_PROGRAM = 1, /* Runs a list of operations on keys as one atomic transaction. */

@@ -8,6 +8,8 @@
 
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
+#include <holdfast/role_edits.h>
+#include <holdfast/slice.h>
 
 struct blob *command_encode_role(const struct auth_role *role);
 struct blob *command_encode_delete_role(struct slice name);

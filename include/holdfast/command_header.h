@@ -7,6 +7,7 @@
 #include <holdfast/blob.h>
 #include <holdfast/command.h>
 #include <holdfast/command_idempotency.h>
+#include <holdfast/slice.h>
 
 /* Returns a copy of the command with the requester's token id in its header.  When the entry is
  * applied, each node checks the command against that token's permissions.  `generation` counts the

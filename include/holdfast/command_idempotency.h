@@ -9,6 +9,7 @@
 #include <holdfast/blob.h>
 #include <holdfast/limits.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 
 struct idempotency {
     /* The client's idempotency key for this write.  It may be empty if `done` is not. */

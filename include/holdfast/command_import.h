@@ -9,6 +9,7 @@
 #include <holdfast/blob.h>
 #include <holdfast/command_lease.h>
 #include <holdfast/kv.h>
+#include <holdfast/slice.h>
 
 enum import_action {
     /* Starts a session, and blocks the clients' access to keys and any earlier session.  `revision`

@@ -13,6 +13,7 @@
 #define HOLDFAST_COMMAND_PROGRAM_H
 
 #include <holdfast/blob.h>
+#include <holdfast/slice.h>
 
 enum kv_op_type {
     KV_SET = 1, /* Sets the value of one key. */

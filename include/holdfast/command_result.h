@@ -12,6 +12,7 @@
 #include <holdfast/kv.h>
 #include <holdfast/log_record.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 
 /* The result of one operation.  Fields that the type does not use are zero.
  *

@@ -10,6 +10,7 @@
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 
 struct configuration {
     struct raft_members members;

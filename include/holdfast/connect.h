@@ -7,7 +7,7 @@
 #define HOLDFAST_CONNECT_H
 
 #include <holdfast/client.h>
-#include <holdfast/command_line.h>
+#include <holdfast/flags.h>
 
 struct connect {
     const char *endpoints, *cacert, *cert, *key, *token_file;

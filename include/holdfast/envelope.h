@@ -9,10 +9,10 @@
 #ifndef HOLDFAST_ENVELOPE_H
 #define HOLDFAST_ENVELOPE_H
 
-#include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/node_identity.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 
 enum { ENVELOPE_SIZE = 64 };
 

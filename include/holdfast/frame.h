@@ -14,6 +14,7 @@
 #include <holdfast/member_change.h>
 #include <holdfast/member_report.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 #include <holdfast/snapshot_info.h>
 
 enum frame_type {

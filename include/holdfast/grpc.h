@@ -10,6 +10,7 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/http.h>
+#include <holdfast/slice.h>
 
 enum grpc_code {
     GRPC_OK = 0,

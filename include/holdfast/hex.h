@@ -3,7 +3,7 @@
 #ifndef HOLDFAST_HEX_H
 #define HOLDFAST_HEX_H
 
-#include <holdfast/blob.h>
+#include <holdfast/slice.h>
 
 /* Writes two lower-case digits for each byte to `out`, followed by a NUL. */
 void hex_encode(struct slice bytes, char *out);

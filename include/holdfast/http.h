@@ -13,6 +13,7 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
+#include <holdfast/slice.h>
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -3,6 +3,7 @@
 #define HOLDFAST_HTTP_CLIENT_H
 
 #include <holdfast/blob.h>
+#include <holdfast/slice.h>
 
 #include <sys/socket.h>
 

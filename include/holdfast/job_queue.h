@@ -10,6 +10,7 @@
 #define HOLDFAST_JOB_QUEUE_H
 
 #include <holdfast/blob.h>
+#include <holdfast/slice.h>
 
 #include <bsd/sys/queue.h>
 #include <pthread.h>

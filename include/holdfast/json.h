@@ -6,7 +6,7 @@
 #ifndef HOLDFAST_JSON_H
 #define HOLDFAST_JSON_H
 
-#include <holdfast/blob.h>
+#include <holdfast/slice.h>
 
 #include <stdio.h>
 

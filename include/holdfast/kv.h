@@ -10,7 +10,7 @@
 #ifndef HOLDFAST_KV_H
 #define HOLDFAST_KV_H
 
-#include <holdfast/blob.h>
+#include <holdfast/slice.h>
 
 struct kv_position {
     uint64_t revision;

@@ -92,8 +92,8 @@ enum {
     IDENTITY_NAME_MAX = 128,
     ROLES_MAX = 4096,
     ROLE_PERMISSIONS_MAX = 64, /* The number of permissions in one role. */
-    TOKENS_MAX = 4096, /* The number of tokens in the cluster, not counting expired ones. */
-    TOKEN_ROLES_MAX = 16, /* The number of roles that one token may have. */
+    TOKENS_MAX = 4096,         /* The number of tokens in the cluster, not counting expired ones. */
+    TOKEN_ROLES_MAX = 16,      /* The number of roles that one token may have. */
     PASSWORD_SIZE_MAX = 1024,
     /* The number of identities and client addresses that each rate limiter can track separately. */
     SENDERS_MAX = 16 * 1024,

@@ -7,7 +7,7 @@
 #ifndef HOLDFAST_LOCK_KEY_H
 #define HOLDFAST_LOCK_KEY_H
 
-#include <holdfast/blob.h>
+#include <holdfast/slice.h>
 
 enum { LOCK_KEY_SUFFIX_MAX = sizeof "/-0123456789abcdef" - 1 };
 

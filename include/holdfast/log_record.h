@@ -13,6 +13,7 @@
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 
 enum {
     RECORD_HEADER_SIZE = 32,

@@ -13,6 +13,7 @@
 #include <holdfast/raft.h>
 #include <holdfast/set_aside.h>
 #include <holdfast/shortage.h>
+#include <holdfast/slice.h>
 #include <holdfast/storage.h>
 
 struct log_entry {

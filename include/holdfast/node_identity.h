@@ -3,8 +3,8 @@
 #ifndef HOLDFAST_NODE_IDENTITY_H
 #define HOLDFAST_NODE_IDENTITY_H
 
-#include <holdfast/blob.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 
 /* An incarnation is a random id of this size that a data directory gets when it is created. */
 enum { INCARNATION_SIZE = 16 };

@@ -36,6 +36,7 @@
 #include <holdfast/member_change.h>
 #include <holdfast/raft.h>
 #include <holdfast/shortage.h>
+#include <holdfast/slice.h>
 #include <holdfast/snapshot_info.h>
 #include <holdfast/statemachine_leases.h>
 #include <holdfast/statemachine_reads.h>

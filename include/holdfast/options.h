@@ -11,6 +11,7 @@
 #define HOLDFAST_OPTIONS_H
 
 #include <holdfast/command_line.h>
+#include <holdfast/flags.h>
 #include <holdfast/limits.h>
 #include <holdfast/values.h>
 

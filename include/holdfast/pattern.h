@@ -5,8 +5,8 @@
 #ifndef HOLDFAST_PATTERN_H
 #define HOLDFAST_PATTERN_H
 
-#include <holdfast/blob.h>
 #include <holdfast/limits.h>
+#include <holdfast/slice.h>
 
 enum {
     PATTERN_WORDS_MAX = PATTERN_SIZE_MAX / 64 + 1,

@@ -16,6 +16,7 @@
 #include <holdfast/err.h>
 #include <holdfast/node_identity.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 
 /* A node has two connections to each peer, called lanes, so that small messages never wait behind
  * large ones. */

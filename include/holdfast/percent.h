@@ -3,7 +3,7 @@
 #ifndef HOLDFAST_PERCENT_H
 #define HOLDFAST_PERCENT_H
 
-#include <holdfast/blob.h>
+#include <holdfast/slice.h>
 
 /* Decodes `in` into `out`, which must hold in.size bytes, and sets *size to the decoded size.  If
  * `plus` is true, '+' is decoded as a space, as HTML forms use it in queries.  Returns false if a

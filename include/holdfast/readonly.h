@@ -7,10 +7,10 @@
 #ifndef HOLDFAST_READONLY_H
 #define HOLDFAST_READONLY_H
 
-#include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/log_record.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 #include <holdfast/verify.h>
 

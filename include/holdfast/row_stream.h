@@ -8,10 +8,10 @@
 #ifndef HOLDFAST_ROW_STREAM_H
 #define HOLDFAST_ROW_STREAM_H
 
-#include <holdfast/blob.h>
 #include <holdfast/checksum.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
+#include <holdfast/slice.h>
 
 #define ROW_STREAM_MAGIC "HOLDFAST"
 

@@ -5,10 +5,10 @@
 #ifndef HOLDFAST_STATE_STORE_H
 #define HOLDFAST_STATE_STORE_H
 
-#include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/job_queue.h>
 #include <holdfast/limits.h>
+#include <holdfast/slice.h>
 #include <holdfast/storage.h>
 
 /* Each table maps byte strings to byte strings.  docs/internals/STORAGE_FORMATS.md describes their

@@ -24,7 +24,9 @@
 #include <holdfast/command_result.h>
 #include <holdfast/err.h>
 #include <holdfast/log_record.h>
+#include <holdfast/permission_checks.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 
 struct statemachine;

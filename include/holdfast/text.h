@@ -3,7 +3,7 @@
 #ifndef HOLDFAST_TEXT_H
 #define HOLDFAST_TEXT_H
 
-#include <holdfast/blob.h>
+#include <holdfast/slice.h>
 
 #include <stdbool.h>
 #include <stdint.h>

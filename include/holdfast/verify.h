@@ -6,10 +6,10 @@
 #ifndef HOLDFAST_VERIFY_H
 #define HOLDFAST_VERIFY_H
 
-#include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/meta_table.h>
 #include <holdfast/row_stream.h>
+#include <holdfast/slice.h>
 #include <holdfast/snapshot_info.h>
 #include <holdfast/state_store.h>
 #include <holdfast/storage.h>

@@ -4,7 +4,7 @@
 #ifndef HOLDFAST_WHEN_H
 #define HOLDFAST_WHEN_H
 
-#include <holdfast/blob.h>
+#include <holdfast/slice.h>
 
 struct when { /* A zeroed struct means "now". */
     enum when_kind { WHEN_NOW, WHEN_REVISION, WHEN_TIME, WHEN_AGE } kind;

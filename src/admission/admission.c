@@ -14,8 +14,9 @@
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/budget.h>
-#include <holdfast/clock.h>
 #include <holdfast/limits.h>
+#include <holdfast/new_credentials.h>
+#include <holdfast/random.h>
 #include <holdfast/values.h>
 
 #include <arpa/inet.h>

@@ -5,6 +5,7 @@
  * reported in the node's ordinary log, at most every ten seconds. */
 #include "audit_writer.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/clock.h>
 #include <holdfast/descriptors.h>
 #include <holdfast/file_user.h>

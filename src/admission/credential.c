@@ -9,11 +9,11 @@
  * signs the user's login tokens. */
 #include "credential.h"
 
-#include <holdfast/admission.h>
 #include <holdfast/base64.h>
-#include <holdfast/clock.h>
 #include <holdfast/err.h>
+#include <holdfast/new_credentials.h>
 #include <holdfast/panic.h>
+#include <holdfast/random.h>
 #include <holdfast/text.h>
 #include <holdfast/values.h>
 

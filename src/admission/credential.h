@@ -5,8 +5,8 @@
 #define ADMISSION_CREDENTIAL_H
 
 #include <holdfast/auth.h>
-#include <holdfast/blob.h>
 #include <holdfast/limits.h>
+#include <holdfast/slice.h>
 
 enum { CREDENTIAL_SECRET_MIN = 16, CREDENTIAL_SECRET_MAX = 256 };
 

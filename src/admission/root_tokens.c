@@ -12,6 +12,7 @@
 #include <holdfast/file_user.h>
 #include <holdfast/log.h>
 #include <holdfast/secret_file.h>
+#include <holdfast/slice.h>
 #include <holdfast/values.h>
 
 #include <pthread.h>

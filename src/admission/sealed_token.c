@@ -18,8 +18,8 @@
 
 #include <holdfast/admission.h>
 #include <holdfast/auth.h>
-#include <holdfast/clock.h>
 #include <holdfast/panic.h>
+#include <holdfast/random.h>
 
 #include <openssl/err.h>
 #include <openssl/evp.h>

@@ -6,6 +6,7 @@
 #include "credential.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/slice.h>
 
 /* The stored data of a token from which its encryption key is derived. */
 struct seal {

@@ -8,6 +8,7 @@
 #include "security/password_hasher.h"
 #include "task_queue.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/budget.h>
 #include <holdfast/http.h>
 #include <holdfast/limits.h>

@@ -29,6 +29,7 @@
 #include <holdfast/member_change.h>
 #include <holdfast/node.h>
 #include <holdfast/op.h>
+#include <holdfast/slice.h>
 #include <holdfast/statemachine_reads.h>
 #include <holdfast/trace.h>
 #include <holdfast/when.h>

@@ -15,6 +15,7 @@
 #include <holdfast/blob.h>
 #include <holdfast/op.h>
 #include <holdfast/panic.h>
+#include <holdfast/slice.h>
 #include <holdfast/tcp.h>
 #include <holdfast/thread.h>
 

@@ -10,12 +10,12 @@
 #include "parameters.h"
 #include "problem.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/checksum.h>
 #include <holdfast/command_idempotency.h>
 #include <holdfast/err.h>
 #include <holdfast/http.h>
 #include <holdfast/limits.h>
+#include <holdfast/slice.h>
 
 static struct slice header(const struct call *call, const char *name)
 {

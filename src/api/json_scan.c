@@ -9,6 +9,7 @@
  * so it cannot accept a string that the validator rejects. */
 #include "json_scan.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/hex.h>
 #include <holdfast/json.h>

@@ -32,6 +32,7 @@
 #include <holdfast/blob.h>
 #include <holdfast/kv.h>
 #include <holdfast/op.h>
+#include <holdfast/slice.h>
 
 enum lock_wait_result {
     LOCK_ACQUIRED,

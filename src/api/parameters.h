@@ -5,10 +5,10 @@
 
 #include "problem.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/command_program.h>
 #include <holdfast/http.h>
 #include <holdfast/op.h>
+#include <holdfast/slice.h>
 #include <holdfast/when.h>
 
 /* Each query parameter has one bit, and each route lists the bits that it accepts.  The bits are

@@ -10,6 +10,7 @@
 
 #include <holdfast/admission.h>
 #include <holdfast/auth.h>
+#include <holdfast/blob.h>
 #include <holdfast/command.h>
 #include <holdfast/command_program.h>
 #include <holdfast/histogram.h>

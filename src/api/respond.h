@@ -6,12 +6,12 @@
 #include "http_worker.h"
 #include "problem.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/command_result.h>
 #include <holdfast/err.h>
 #include <holdfast/http.h>
 #include <holdfast/json.h>
 #include <holdfast/node.h>
+#include <holdfast/slice.h>
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -37,11 +37,11 @@
 #include "security/watch_cookie.h"
 #include "witness_port.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/grpc.h>
 #include <holdfast/http.h>
 #include <holdfast/node.h>
+#include <holdfast/slice.h>
 #include <holdfast/text.h>
 
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* missing_permission.c - describes the permission that a refused request lacks, such as `write on
  * key "app/a"`, so that the error message tells the operator what to grant. */
-#include <holdfast/auth.h>
-#include <holdfast/blob.h>
+#include <holdfast/missing_permission.h>
+
 #include <holdfast/limits.h>
 #include <holdfast/text.h>
 

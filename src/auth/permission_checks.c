@@ -6,23 +6,13 @@
  * The permissions are first merged into sorted, disjoint ranges of keys, called spans.  For
  * example, the ranges [a, c), [b, d) and [x, z) become the spans [a, d) and [x, z).  A request for
  * a range is allowed if a single span contains the whole range. */
-#include <holdfast/auth.h>
+#include <holdfast/permission_checks.h>
+
 #include <holdfast/blob.h>
-#include <holdfast/limits.h>
 #include <holdfast/panic.h>
 
 #include <stdlib.h>
 #include <string.h>
-
-bool auth_same_digest(const unsigned char a[AUTH_DIGEST_SIZE],
-                      const unsigned char b[AUTH_DIGEST_SIZE])
-{
-    uint64_t x[AUTH_DIGEST_SIZE / 8], y[AUTH_DIGEST_SIZE / 8];
-    memcpy(x, a, sizeof x);
-    memcpy(y, b, sizeof y);
-    volatile uint64_t difference = (x[0] ^ y[0]) | (x[1] ^ y[1]) | (x[2] ^ y[2]) | (x[3] ^ y[3]);
-    return difference == 0;
-}
 
 /* ---- sorting the permissions into spans */
 

@@ -1,8 +1,7 @@
 /* role_edits.c - applies a partial change, such as granting a permission or setting a password, to
  * a role or a token. */
-#include <holdfast/auth.h>
-#include <holdfast/blob.h>
-#include <holdfast/err.h>
+#include <holdfast/role_edits.h>
+
 #include <holdfast/limits.h>
 
 #include <string.h>

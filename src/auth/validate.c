@@ -2,8 +2,8 @@
  * that the API uses for administrative areas, kinds of access and scopes, and the built-in root
  * role. */
 #include <holdfast/auth.h>
-#include <holdfast/blob.h>
 #include <holdfast/limits.h>
+#include <holdfast/slice.h>
 #include <holdfast/text.h>
 
 #include <string.h>
@@ -31,6 +31,16 @@ const char *auth_area_name(uint32_t area)
         if (areas[i].area == area)
             return areas[i].name;
     return NULL;
+}
+
+bool auth_same_digest(const unsigned char a[AUTH_DIGEST_SIZE],
+                      const unsigned char b[AUTH_DIGEST_SIZE])
+{
+    uint64_t x[AUTH_DIGEST_SIZE / 8], y[AUTH_DIGEST_SIZE / 8];
+    memcpy(x, a, sizeof x);
+    memcpy(y, b, sizeof y);
+    volatile uint64_t difference = (x[0] ^ y[0]) | (x[1] ^ y[1]) | (x[2] ^ y[2]) | (x[3] ^ y[3]);
+    return difference == 0;
 }
 
 bool auth_name_valid(struct slice name)

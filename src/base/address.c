@@ -2,7 +2,8 @@
  * addresses.  The recognition goes through getaddrinfo, so that it accepts every spelling of an IP
  * address. */
 #include <holdfast/address.h>
-#include <holdfast/blob.h>
+
+#include <holdfast/slice.h>
 #include <holdfast/tcp.h>
 
 #include <netdb.h>

@@ -2,10 +2,12 @@
  * and reads the .sha256 file next to a backup, and verifies the SHA-256 at the end of a backup that
  * was saved through etcd's API. */
 #include <holdfast/backup_checksums.h>
+
 #include <holdfast/blob.h>
 #include <holdfast/hex.h>
 #include <holdfast/panic.h>
 #include <holdfast/secret_file.h>
+#include <holdfast/slice.h>
 #include <holdfast/values.h>
 
 #include <errno.h>

@@ -1,10 +1,12 @@
 /* blob.c - implements blobs, which are reference-counted bytes, and the allocation functions that
  * exit the process when memory is exhausted. */
 #include <holdfast/blob.h>
+
 #include <holdfast/panic.h>
 
 #include <stdint.h>
 #include <stdlib.h>
+#include <string.h>
 
 static void *or_die(void *memory)
 {

@@ -13,11 +13,11 @@
 #include "log_json.h"
 
 #include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
 #include <holdfast/clock.h>
 #include <holdfast/job_queue.h>
 #include <holdfast/json.h>
 #include <holdfast/panic.h>
+#include <holdfast/slice.h>
 #include <holdfast/text.h>
 #include <holdfast/thread.h>
 

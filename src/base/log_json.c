@@ -8,7 +8,7 @@
 #include "log_json.h"
 
 #include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
+#include <holdfast/slice.h>
 
 #include <stdio.h>
 #include <string.h>

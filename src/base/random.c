@@ -1,5 +1,6 @@
 /* random.c - reads random bytes from the kernel, for ids, seeds and secrets. */
-#include <holdfast/clock.h>
+#include <holdfast/random.h>
+
 #include <holdfast/panic.h>
 
 #include <errno.h>

@@ -8,12 +8,12 @@
 #include "output.h"
 #include "session.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/client.h>
 #include <holdfast/command_line.h>
 #include <holdfast/json_tree.h>
 #include <holdfast/limits.h>
 #include <holdfast/secret_file.h>
+#include <holdfast/slice.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>

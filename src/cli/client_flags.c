@@ -1,15 +1,15 @@
 /* client_flags.c - the table of flags for all commands that talk to a cluster.  A name such as
  * --force or --ttl can have several rows, because its meaning and help text depend on the
  * command. */
+#include "client_flags.h"
+
 #include <holdfast/client.h>
-#include <holdfast/command_line.h>
 #include <holdfast/connect.h>
+#include <holdfast/flags.h>
 #include <holdfast/limits.h>
 #include <holdfast/values.h>
 
 #include <string.h>
-
-#include "client_flags.h"
 
 enum { TIMEOUT_MAX_MS = 3600 * 1000 };
 #define TTL_MAX_MS (100ULL * 365 * 24 * 3600 * 1000)

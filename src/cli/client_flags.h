@@ -6,8 +6,8 @@
 #define CLI_CLIENT_FLAGS_H
 
 #include <holdfast/client.h>
-#include <holdfast/command_line.h>
 #include <holdfast/connect.h>
+#include <holdfast/flags.h>
 #include <holdfast/values.h>
 
 /* The flags of `holdfast bench`.  A flag that was not given and has no default is 0. */

@@ -15,6 +15,7 @@
 #include <holdfast/thread.h>
 
 #include <cjson/cJSON.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

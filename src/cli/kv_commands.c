@@ -6,9 +6,9 @@
 #include "output.h"
 #include "past_commands.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/command_line.h>
 #include <holdfast/json.h>
+#include <holdfast/slice.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>

@@ -4,10 +4,10 @@
 #include "output.h"
 #include "session.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/command_line.h>
 #include <holdfast/json_tree.h>
 #include <holdfast/limits.h>
+#include <holdfast/slice.h>
 #include <holdfast/text.h>
 #include <holdfast/values.h>
 

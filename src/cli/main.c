@@ -12,6 +12,7 @@
 #include <holdfast/command_line.h>
 #include <holdfast/descriptors.h>
 #include <holdfast/etcd_settings.h>
+#include <holdfast/flags.h>
 #include <holdfast/formats.h>
 #include <holdfast/lmdb_stores.h>
 #include <holdfast/log.h>

@@ -11,6 +11,7 @@
 #include <holdfast/limits.h>
 #include <holdfast/panic.h>
 #include <holdfast/percent.h>
+#include <holdfast/slice.h>
 #include <holdfast/text.h>
 
 #include <cjson/cJSON.h>

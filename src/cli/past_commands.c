@@ -8,9 +8,9 @@
 #include "confirm.h"
 #include "output.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/command_line.h>
 #include <holdfast/connect.h>
+#include <holdfast/slice.h>
 #include <holdfast/text.h>
 #include <holdfast/when.h>
 

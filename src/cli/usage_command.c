@@ -7,10 +7,10 @@
 #include "session.h"
 
 #include <holdfast/base64.h>
-#include <holdfast/blob.h>
 #include <holdfast/client.h>
 #include <holdfast/command_line.h>
 #include <holdfast/json_tree.h>
+#include <holdfast/slice.h>
 #include <holdfast/text.h>
 
 #include <cjson/cJSON.h>

@@ -3,7 +3,7 @@
 #include "buffer.h"
 
 #include <holdfast/base64.h>
-#include <holdfast/blob.h>
+#include <holdfast/slice.h>
 
 #include <stdarg.h>
 #include <stdio.h>

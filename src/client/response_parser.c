@@ -4,8 +4,8 @@
 #include "response_parser.h"
 
 #include <holdfast/base64.h>
-#include <holdfast/blob.h>
 #include <holdfast/json_tree.h>
+#include <holdfast/slice.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>

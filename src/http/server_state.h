@@ -24,10 +24,10 @@
 #include "request/query.h"
 #include "stranger_queue.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/budget.h>
 #include <holdfast/http.h>
 #include <holdfast/limits.h>
+#include <holdfast/slice.h>
 
 #include <bsd/sys/queue.h>
 #include <event2/buffer.h>

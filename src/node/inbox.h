@@ -9,6 +9,7 @@
 #include <holdfast/envelope.h>
 #include <holdfast/peer.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 
 /* Checks the sender that `envelope` names, and handles the encoded messages in `frames`, which
  * point into `body`. If the sender is refused, writes the reason to `why` (REFUSAL_MAX bytes). */

@@ -55,6 +55,7 @@
 #include <holdfast/log.h>
 #include <holdfast/log_record.h>
 #include <holdfast/panic.h>
+#include <holdfast/slice.h>
 #include <holdfast/snapshot_store.h>
 #include <holdfast/statemachine_auth.h>
 #include <holdfast/statemachine_members.h>

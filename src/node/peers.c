@@ -3,10 +3,10 @@
  * that may add or remove one. */
 #include "peers.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/cluster_version.h>
 #include <holdfast/command.h>
 #include <holdfast/log.h>
+#include <holdfast/slice.h>
 #include <holdfast/statemachine_members.h>
 
 #include <inttypes.h>

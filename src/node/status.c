@@ -25,7 +25,6 @@
 #include "timeouts.h"
 
 #include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
 #include <holdfast/command.h>
 #include <holdfast/configuration.h>
 #include <holdfast/err.h>
@@ -35,6 +34,7 @@
 #include <holdfast/panic.h>
 #include <holdfast/peer.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_auth.h>
 #include <holdfast/statemachine_compaction.h>

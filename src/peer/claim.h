@@ -17,9 +17,9 @@
 #ifndef PEER_CLAIM_H
 #define PEER_CLAIM_H
 
-#include <holdfast/blob.h>
 #include <holdfast/node_identity.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 
 struct claim {
     /* The random number that identifies the signing process.  It is 0 in an empty claim. */

@@ -12,6 +12,7 @@
 #include <holdfast/log.h>
 #include <holdfast/node_identity.h>
 #include <holdfast/panic.h>
+#include <holdfast/slice.h>
 #include <holdfast/tls.h>
 
 #include <inttypes.h>

@@ -7,6 +7,7 @@
 #include <holdfast/err.h>
 #include <holdfast/node_identity.h>
 #include <holdfast/peer.h>
+#include <holdfast/slice.h>
 #include <holdfast/text.h>
 
 #include <stdio.h>

@@ -30,6 +30,7 @@
 #include <holdfast/panic.h>
 #include <holdfast/peer.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 #include <holdfast/text.h>
 #include <holdfast/tls.h>
 

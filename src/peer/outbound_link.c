@@ -24,6 +24,8 @@
 #include <holdfast/envelope.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
+#include <holdfast/random.h>
+#include <holdfast/slice.h>
 #include <holdfast/tls.h>
 
 #include <endian.h>

@@ -4,6 +4,7 @@
 
 #include <holdfast/clock.h>
 #include <holdfast/log.h>
+#include <holdfast/random.h>
 
 #include <inttypes.h>
 

@@ -7,9 +7,9 @@
 
 #include "frame_body.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/clock.h>
 #include <holdfast/log.h>
+#include <holdfast/slice.h>
 
 #include <event2/bufferevent.h>
 #include <inttypes.h>

@@ -22,6 +22,7 @@
 #include <holdfast/obstacle.h>
 #include <holdfast/options.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 #include <holdfast/text.h>
 
 #include <event2/event.h>

@@ -8,11 +8,11 @@
 
 #include "mount_check.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/clock.h>
 #include <holdfast/directory_scan.h>
 #include <holdfast/panic.h>
 #include <holdfast/readonly.h>
+#include <holdfast/slice.h>
 #include <holdfast/text.h>
 #include <holdfast/values.h>
 

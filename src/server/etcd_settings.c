@@ -6,6 +6,7 @@
 #include <holdfast/etcd_settings.h>
 
 #include <holdfast/command_line.h>
+#include <holdfast/flags.h>
 #include <holdfast/log.h>
 #include <holdfast/options.h>
 

@@ -11,6 +11,7 @@
 #include <holdfast/cgroup.h>
 #include <holdfast/etcd_settings.h>
 #include <holdfast/settings.h>
+#include <holdfast/slice.h>
 #include <holdfast/tls.h>
 
 #include <ctype.h>

@@ -4,7 +4,7 @@
  * A row defines the flag, the environment variable and the name in the configuration file.
  * `holdfast server --help` prints the rows in this order. */
 #include <holdfast/address.h>
-#include <holdfast/command_line.h>
+#include <holdfast/flags.h>
 #include <holdfast/limits.h>
 #include <holdfast/memory_limit.h>
 #include <holdfast/options.h>

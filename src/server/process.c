@@ -54,6 +54,7 @@
 #include <holdfast/peer.h>
 #include <holdfast/protections.h>
 #include <holdfast/raft.h>
+#include <holdfast/random.h>
 #include <holdfast/server.h>
 #include <holdfast/storage.h>
 #include <holdfast/text.h>

@@ -9,16 +9,16 @@
 #include "bootstrap/join.h"
 #include "process.h"
 
-#include <holdfast/blob.h>
-#include <holdfast/command_line.h>
 #include <holdfast/directory_advice.h>
 #include <holdfast/directory_identity.h>
+#include <holdfast/flags.h>
 #include <holdfast/limits.h>
 #include <holdfast/log.h>
 #include <holdfast/node.h>
 #include <holdfast/options.h>
 #include <holdfast/panic.h>
 #include <holdfast/peer.h>
+#include <holdfast/slice.h>
 #include <holdfast/text.h>
 #include <holdfast/values.h>
 

@@ -10,7 +10,7 @@
 #include "tls_files.h"
 
 #include <holdfast/blob.h>
-#include <holdfast/command_line.h>
+#include <holdfast/flags.h>
 #include <holdfast/log.h>
 #include <holdfast/node.h>
 #include <holdfast/text.h>

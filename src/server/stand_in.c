@@ -13,6 +13,7 @@
 #include <holdfast/limits.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
+#include <holdfast/slice.h>
 #include <holdfast/thread.h>
 
 #include <event2/event.h>

@@ -29,6 +29,7 @@
 #include <holdfast/log_record.h>
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_auth.h>
 #include <holdfast/statemachine_import.h>

@@ -21,8 +21,6 @@
 #include "statemachine_private.h"
 
 #include <holdfast/arithmetic.h>
-#include <holdfast/auth.h>
-#include <holdfast/blob.h>
 #include <holdfast/command_auth.h>
 #include <holdfast/command_idempotency.h>
 #include <holdfast/command_import.h>
@@ -30,7 +28,9 @@
 #include <holdfast/command_program.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
+#include <holdfast/role_edits.h>
 #include <holdfast/row_charge.h>
+#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 
 enum {

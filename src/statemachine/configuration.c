@@ -28,6 +28,7 @@
 #include <holdfast/limits.h>
 #include <holdfast/meta_table.h>
 #include <holdfast/panic.h>
+#include <holdfast/slice.h>
 #include <holdfast/snapshot_store.h>
 #include <holdfast/statemachine_members.h>
 #include <holdfast/text.h>

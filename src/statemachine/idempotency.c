@@ -26,6 +26,7 @@
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
 #include <holdfast/row_charge.h>
+#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
 

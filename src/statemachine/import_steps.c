@@ -26,11 +26,11 @@
 #include "statemachine_private.h"
 
 #include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
 #include <holdfast/command_lease.h>
 #include <holdfast/command_program.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
+#include <holdfast/slice.h>
 #include <holdfast/statemachine_import.h>
 #include <holdfast/statemachine_leases.h>
 #include <holdfast/statemachine_reads.h>

@@ -25,6 +25,7 @@
 #include <holdfast/log_record.h>
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_compaction.h>

@@ -8,6 +8,7 @@
 
 #include <holdfast/limits.h>
 #include <holdfast/panic.h>
+#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 #include <holdfast/statemachine_members.h>
 

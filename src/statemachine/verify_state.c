@@ -16,11 +16,11 @@
 #include "mvcc/versions.h"
 #include "statemachine_private.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/checksum.h>
 #include <holdfast/err.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
+#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_leases.h>

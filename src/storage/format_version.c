@@ -4,9 +4,9 @@
 
 #include "lmdb/lmdb_env.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/cluster_version.h>
 #include <holdfast/formats.h>
+#include <holdfast/slice.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>

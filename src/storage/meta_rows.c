@@ -2,11 +2,11 @@
  * `meta`, so that mdb_dump shows them readably. */
 #include "meta_rows.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/formats.h>
 #include <holdfast/hex.h>
 #include <holdfast/mark_row.h>
 #include <holdfast/panic.h>
+#include <holdfast/slice.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -3,8 +3,8 @@
 #ifndef STORAGE_VALUE_CHECKSUM_H
 #define STORAGE_VALUE_CHECKSUM_H
 
-#include <holdfast/blob.h>
 #include <holdfast/err.h>
+#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 
 /* People read the `meta` table with mdb_dump, so there the checksum is text: " #" and 16

@@ -10,9 +10,9 @@
 #include "context.h"
 
 #include <holdfast/base64.h>
-#include <holdfast/blob.h>
 #include <holdfast/panic.h>
 #include <holdfast/secret_file.h>
+#include <holdfast/slice.h>
 #include <holdfast/values.h>
 
 #include <openssl/evp.h>

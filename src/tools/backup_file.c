@@ -5,13 +5,13 @@
 #include <holdfast/backup_file.h>
 
 #include <holdfast/backup_checksums.h>
-#include <holdfast/blob.h>
 #include <holdfast/clock.h>
 #include <holdfast/command_line.h>
 #include <holdfast/lmdb_version_check.h>
 #include <holdfast/node.h>
 #include <holdfast/panic.h>
 #include <holdfast/row_stream.h>
+#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 #include <holdfast/statemachine_reads.h>
 #include <holdfast/text.h>

@@ -4,6 +4,7 @@
 
 #include <holdfast/backup_checksums.h>
 #include <holdfast/blob.h>
+#include <holdfast/slice.h>
 #include <holdfast/text.h>
 
 #include <dirent.h>

@@ -4,6 +4,7 @@
 #include <holdfast/connect.h>
 
 #include <holdfast/blob.h>
+#include <holdfast/command_line.h>
 #include <holdfast/secret_file.h>
 #include <holdfast/settings.h>
 #include <holdfast/values.h>

@@ -3,10 +3,11 @@
  * A key file has one or two lines, each with a key.  A node connects with the first key and accepts
  * both, so that the key of a running cluster can be changed. */
 #include <holdfast/base64.h>
-#include <holdfast/blob.h>
-#include <holdfast/clock.h>
 #include <holdfast/command_line.h>
+#include <holdfast/flags.h>
+#include <holdfast/random.h>
 #include <holdfast/secret_file.h>
+#include <holdfast/slice.h>
 #include <holdfast/tools.h>
 #include <holdfast/values.h>
 

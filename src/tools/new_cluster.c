@@ -6,6 +6,7 @@
 #include "new_cluster.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/flags.h>
 #include <holdfast/limits.h>
 #include <holdfast/statemachine_restore.h>
 #include <holdfast/text.h>

@@ -3,6 +3,7 @@
  * last entry or key that was visited. */
 #include "readonly_walk.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/clock.h>
 #include <holdfast/limits.h>
 #include <holdfast/statemachine.h>

@@ -6,11 +6,11 @@
 #ifndef TOOLS_READONLY_WALK_H
 #define TOOLS_READONLY_WALK_H
 
-#include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/kv.h>
 #include <holdfast/raft.h>
 #include <holdfast/readonly.h>
+#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 #include <holdfast/statemachine_leases.h>
 

@@ -5,7 +5,6 @@
  * be lost, and asks for confirmation before anything is changed. */
 #include "new_cluster.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/command_line.h>
 #include <holdfast/directory_advice.h>
 #include <holdfast/directory_recover.h>
@@ -16,6 +15,7 @@
 #include <holdfast/options.h>
 #include <holdfast/panic.h>
 #include <holdfast/readonly.h>
+#include <holdfast/slice.h>
 #include <holdfast/storage.h>
 #include <holdfast/text.h>
 #include <holdfast/tools.h>

@@ -8,7 +8,6 @@
 #include "new_cluster.h"
 
 #include <holdfast/backup_file.h>
-#include <holdfast/blob.h>
 #include <holdfast/checksum.h>
 #include <holdfast/clock.h>
 #include <holdfast/command_line.h>
@@ -25,6 +24,7 @@
 #include <holdfast/protections.h>
 #include <holdfast/raft.h>
 #include <holdfast/server.h>
+#include <holdfast/slice.h>
 #include <holdfast/space_reserves.h>
 #include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>

@@ -3,8 +3,8 @@
  * flags.  For example:
  *
  *     00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01 */
-#include <holdfast/blob.h>
 #include <holdfast/hex.h>
+#include <holdfast/slice.h>
 #include <holdfast/trace.h>
 
 #include <stdio.h>

@@ -10,6 +10,8 @@
 #include <holdfast/json.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
+#include <holdfast/random.h>
+#include <holdfast/slice.h>
 #include <holdfast/thread.h>
 #include <holdfast/trace.h>
 

@@ -8,8 +8,8 @@
 #ifndef HOLDFAST_WIRE_CURSOR_H
 #define HOLDFAST_WIRE_CURSOR_H
 
-#include <holdfast/blob.h>
 #include <holdfast/panic.h>
+#include <holdfast/slice.h>
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -8,6 +8,7 @@
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/panic.h>
+#include <holdfast/slice.h>
 
 #include <stdlib.h>
 

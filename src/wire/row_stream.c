@@ -7,6 +7,7 @@
  *     trailer   a block of table 255, with the body: number of rows (8), digest (8), zeros */
 #include <holdfast/row_stream.h>
 
+#include <holdfast/blob.h>
 #include <holdfast/formats.h>
 #include <holdfast/text.h>
 

@@ -5,6 +5,7 @@
 
 #include <holdfast/admission.h>
 #include <holdfast/base64.h>
+#include <holdfast/new_credentials.h>
 #include <holdfast/values.h>
 
 #include <stdio.h>

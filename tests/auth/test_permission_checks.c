@@ -6,6 +6,7 @@
 
 #include <holdfast/command_auth.h>
 #include <holdfast/command_header.h>
+#include <holdfast/missing_permission.h>
 
 #include <stdlib.h>
 

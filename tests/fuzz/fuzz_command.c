@@ -15,6 +15,7 @@
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
 #include <holdfast/node_identity.h>
+#include <holdfast/role_edits.h>
 
 /* `left`: the number of operations that follow it. */
 static void check_op(const struct kv_op *op, uint32_t left)

@@ -10,6 +10,7 @@
 
 #include <holdfast/admission.h>
 #include <holdfast/command_auth.h>
+#include <holdfast/new_credentials.h>
 #include <holdfast/values.h>
 
 static void check_header(const char *header)

@@ -5,6 +5,7 @@
 
 #include <holdfast/command_auth.h>
 #include <holdfast/command_header.h>
+#include <holdfast/role_edits.h>
 #include <holdfast/statemachine_auth.h>
 
 static struct blob *role_of(const char *name, enum auth_access access, const char *prefix)

@@ -4,6 +4,7 @@
 
 #include <holdfast/command_auth.h>
 #include <holdfast/command_header.h>
+#include <holdfast/role_edits.h>
 #include <holdfast/statemachine_charges.h>
 #include <holdfast/statemachine_leases.h>
 

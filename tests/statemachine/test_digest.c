@@ -8,6 +8,7 @@
 
 #include <holdfast/cluster_version.h>
 #include <holdfast/command_auth.h>
+#include <holdfast/role_edits.h>
 #include <holdfast/statemachine_members.h>
 
 /* The digest, after a full scan has confirmed it. */

@@ -13,6 +13,7 @@
 #include <holdfast/configuration.h>
 #include <holdfast/log_record.h>
 #include <holdfast/raft.h>
+#include <holdfast/role_edits.h>
 
 enum { UNKNOWN_COMMANDS = 7, UNKNOWN_ENTRIES = UNKNOWN_COMMANDS + 5 };
 

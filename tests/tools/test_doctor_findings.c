@@ -6,6 +6,8 @@
 #include "src/tools/doctor/observed_cluster.h"
 #include "tests/support/test.h"
 
+#include <holdfast/command_line.h>
+
 #include <stdlib.h>
 
 static struct report report;

@@ -8,6 +8,7 @@
 #include <holdfast/command_header.h>
 #include <holdfast/envelope.h>
 #include <holdfast/node_identity.h>
+#include <holdfast/role_edits.h>
 
 /* ---- records */
 

@@ -11,9 +11,9 @@
 #include "../respond.h"
 
 #include <holdfast/api.h>
-#include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/http.h>
+#include <holdfast/slice.h>
 
 /* Lists the console's JavaScript modules.  Add a new module here and to CONSOLE_FILES in
  * src/api/include.am. */

@@ -2,6 +2,8 @@
  * is cut from the end of the newest block, and all blocks are freed together. */
 #include "arena.h"
 
+#include <holdfast/blob.h>
+
 #include <stdlib.h>
 #include <string.h>
 

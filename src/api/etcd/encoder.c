@@ -11,7 +11,7 @@
 
 #include "message.h"
 
-#include <holdfast/blob.h>
+#include <holdfast/slice.h>
 
 #include <src/api/etcd/etcd.pb-c.h>
 

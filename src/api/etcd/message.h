@@ -9,8 +9,8 @@
 #include "../problem.h"
 #include "arena.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/json.h>
+#include <holdfast/slice.h>
 
 #include <src/api/etcd/etcd.pb-c.h>
 

@@ -17,6 +17,7 @@
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/json.h>
+#include <holdfast/slice.h>
 
 #include <cjson/cJSON.h>
 #include <ctype.h>

@@ -10,9 +10,9 @@
 #include "rpc.h"
 #include "services/services.h" /* METHOD below builds the names of these handlers. */
 
-#include <holdfast/blob.h>
 #include <holdfast/grpc.h>
 #include <holdfast/http.h>
+#include <holdfast/slice.h>
 
 #include <string.h>
 

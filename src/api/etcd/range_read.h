@@ -23,6 +23,7 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/kv.h>
+#include <holdfast/slice.h>
 
 #include <src/api/etcd/etcd.pb-c.h>
 

@@ -13,11 +13,11 @@
 #include "rpc.h"
 #include "rpc_stream.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/grpc.h>
 #include <holdfast/kv.h>
 #include <holdfast/op.h>
+#include <holdfast/slice.h>
 
 #include <src/api/etcd/etcd.pb-c.h>
 

@@ -16,10 +16,10 @@
 #include "encoder.h"
 #include "errors.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/grpc.h>
 #include <holdfast/http.h>
 #include <holdfast/node.h>
+#include <holdfast/slice.h>
 
 #include <src/api/etcd/etcd.pb-c.h>
 

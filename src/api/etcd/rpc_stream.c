@@ -26,6 +26,7 @@
 #include <holdfast/limits.h>
 #include <holdfast/node.h>
 #include <holdfast/overload.h>
+#include <holdfast/slice.h>
 
 #include <event2/event.h>
 #include <src/api/etcd/etcd.pb-c.h>

@@ -5,6 +5,7 @@
 #include "sorter.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/slice.h>
 
 #include <src/api/etcd/etcd.pb-c.h>
 #include <stdlib.h>

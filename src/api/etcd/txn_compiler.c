@@ -26,6 +26,7 @@
 #include <holdfast/grpc.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
+#include <holdfast/slice.h>
 
 #include <src/api/etcd/etcd.pb-c.h>
 #include <stdlib.h>

@@ -14,7 +14,6 @@
 #include "../respond.h"
 #include "node_info.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/http.h>
 #include <holdfast/json.h>
@@ -22,6 +21,7 @@
 #include <holdfast/obstacle.h>
 #include <holdfast/op.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 
 #include <stdio.h>
 #include <string.h>

@@ -14,7 +14,6 @@
 #include <holdfast/admission.h>
 #include <holdfast/api.h>
 #include <holdfast/auth.h>
-#include <holdfast/blob.h>
 #include <holdfast/directory_identity.h>
 #include <holdfast/err.h>
 #include <holdfast/json.h>
@@ -28,6 +27,7 @@
 #include <holdfast/progress.h>
 #include <holdfast/set_aside.h>
 #include <holdfast/shortage.h>
+#include <holdfast/slice.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/text.h>
 #include <holdfast/tls.h>

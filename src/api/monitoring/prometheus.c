@@ -15,7 +15,6 @@
 #include "node_info.h"
 
 #include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/histogram.h>
 #include <holdfast/leader_view.h>
@@ -26,6 +25,7 @@
 #include <holdfast/overload.h>
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 
 #include <inttypes.h>
 #include <math.h>

@@ -5,12 +5,12 @@
  * The survivor sends this JSON to the other cluster, whose /status then lists it.  `holdfast
  * doctor` reads it from there, and tells the operator how to save the old data. */
 #include <holdfast/api.h>
-#include <holdfast/blob.h>
 #include <holdfast/json.h>
 #include <holdfast/json_tree.h>
 #include <holdfast/limits.h>
 #include <holdfast/node.h>
 #include <holdfast/node_identity.h>
+#include <holdfast/slice.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>

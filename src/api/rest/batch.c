@@ -17,6 +17,7 @@
 #include <holdfast/http.h>
 #include <holdfast/json.h>
 #include <holdfast/kv.h>
+#include <holdfast/slice.h>
 
 #include <cjson/cJSON.h>
 

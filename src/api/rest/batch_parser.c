@@ -10,9 +10,9 @@
 #include "../parameters.h"
 #include "json_reader.h"
 
-#include <holdfast/admission.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
+#include <holdfast/new_credentials.h>
 #include <holdfast/text.h>
 
 #include <cjson/cJSON.h>

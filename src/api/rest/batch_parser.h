@@ -5,8 +5,8 @@
 
 #include "../problem.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/command_program.h>
+#include <holdfast/slice.h>
 
 #include <cjson/cJSON.h>
 

@@ -7,9 +7,9 @@
 
 #include "../problem.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/json.h>
 #include <holdfast/limits.h>
+#include <holdfast/slice.h>
 #include <holdfast/statemachine_reads.h>
 
 /* A cursor is the URL-safe base64 of: a format version (1 byte), the digest of the query (8), the

@@ -8,7 +8,7 @@
 
 #include "../problem.h"
 
-#include <holdfast/blob.h>
+#include <holdfast/slice.h>
 
 #include <cjson/cJSON.h>
 

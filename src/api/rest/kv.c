@@ -12,16 +12,16 @@
 #include "json_reader.h"
 #include "kv_response.h"
 
-#include <holdfast/admission.h>
 #include <holdfast/api.h>
-#include <holdfast/blob.h>
 #include <holdfast/command_program.h>
 #include <holdfast/command_result.h>
 #include <holdfast/err.h>
 #include <holdfast/http.h>
 #include <holdfast/json.h>
 #include <holdfast/limits.h>
+#include <holdfast/new_credentials.h>
 #include <holdfast/op.h>
+#include <holdfast/slice.h>
 #include <holdfast/when.h>
 
 #include <cjson/cJSON.h>

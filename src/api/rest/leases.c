@@ -12,7 +12,6 @@
 #include "json_reader.h"
 #include "kv_response.h"
 
-#include <holdfast/admission.h>
 #include <holdfast/api.h>
 #include <holdfast/blob.h>
 #include <holdfast/command.h>
@@ -21,7 +20,9 @@
 #include <holdfast/err.h>
 #include <holdfast/http.h>
 #include <holdfast/json.h>
+#include <holdfast/new_credentials.h>
 #include <holdfast/op.h>
+#include <holdfast/slice.h>
 #include <holdfast/text.h>
 
 #include <cjson/cJSON.h>

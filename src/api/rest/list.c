@@ -16,6 +16,7 @@
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/pattern.h>
+#include <holdfast/slice.h>
 #include <holdfast/statemachine_reads.h>
 
 struct list {

@@ -19,7 +19,6 @@
 #include "json_reader.h"
 #include "kv.h"
 
-#include <holdfast/admission.h>
 #include <holdfast/api.h>
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
@@ -32,7 +31,10 @@
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/lock_key.h>
+#include <holdfast/missing_permission.h>
+#include <holdfast/new_credentials.h>
 #include <holdfast/op.h>
+#include <holdfast/slice.h>
 
 #include <cjson/cJSON.h>
 #include <string.h>

@@ -22,6 +22,7 @@
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/op.h>
+#include <holdfast/slice.h>
 #include <holdfast/statemachine_reads.h>
 #include <holdfast/text.h>
 #include <holdfast/values.h>

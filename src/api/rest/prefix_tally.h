@@ -5,6 +5,7 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/limits.h>
+#include <holdfast/slice.h>
 
 enum { TALLY_KEYS_MAX = 10 * 1000 * 1000, TALLY_ROWS_MAX = 20 };
 

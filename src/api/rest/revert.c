@@ -21,6 +21,7 @@
 #include <holdfast/err.h>
 #include <holdfast/json.h>
 #include <holdfast/op.h>
+#include <holdfast/slice.h>
 #include <holdfast/when.h>
 
 #include <cjson/cJSON.h>

@@ -20,6 +20,9 @@
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/op.h>
+#include <holdfast/permission_checks.h>
+#include <holdfast/role_edits.h>
+#include <holdfast/slice.h>
 #include <holdfast/statemachine_auth.h>
 #include <holdfast/statemachine_reads.h>
 

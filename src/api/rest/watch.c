@@ -24,6 +24,7 @@
 #include <holdfast/memory_limit.h>
 #include <holdfast/op.h>
 #include <holdfast/pattern.h>
+#include <holdfast/slice.h>
 #include <holdfast/statemachine_reads.h>
 #include <holdfast/text.h>
 

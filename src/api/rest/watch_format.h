@@ -7,6 +7,7 @@
 #include <holdfast/err.h>
 #include <holdfast/json.h>
 #include <holdfast/kv.h>
+#include <holdfast/slice.h>
 
 struct watch_format {
     /* If true, each line is wrapped in a server-sent event (text/event-stream). */

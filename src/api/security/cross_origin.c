@@ -11,8 +11,8 @@
  * the node's certificate.  A rebound page still sends Origin with every method but GET and HEAD. */
 #include "cross_origin.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/err.h>
+#include <holdfast/slice.h>
 
 #include <string.h>
 #include <strings.h>

@@ -19,13 +19,13 @@
 #include "watch_cookie.h"
 
 #include <holdfast/admission.h>
-#include <holdfast/blob.h>
 #include <holdfast/command_result.h>
 #include <holdfast/err.h>
 #include <holdfast/http.h>
 #include <holdfast/log.h>
 #include <holdfast/op.h>
 #include <holdfast/overload.h>
+#include <holdfast/slice.h>
 #include <holdfast/values.h>
 
 #include <inttypes.h>

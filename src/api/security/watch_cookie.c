@@ -26,6 +26,7 @@
 #include <holdfast/err.h>
 #include <holdfast/http.h>
 #include <holdfast/json.h>
+#include <holdfast/slice.h>
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -2,8 +2,8 @@
  *
  * Many users know etcdctl.  So an unknown flag is looked up among etcdctl's flags, and the error
  * message names our equivalent. */
-#include <holdfast/blob.h>
-#include <holdfast/command_line.h>
+#include <holdfast/flags.h>
+
 #include <holdfast/panic.h>
 #include <holdfast/values.h>
 #include <holdfast/when.h>

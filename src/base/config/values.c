@@ -3,7 +3,7 @@
 #include <holdfast/values.h>
 
 #include <holdfast/address.h>
-#include <holdfast/blob.h>
+#include <holdfast/slice.h>
 #include <holdfast/text.h>
 
 #include <ctype.h>

@@ -201,7 +201,9 @@ size_t json_plain_prefix(const unsigned char *bytes, size_t size)
         block = ((block ^ 2) <= ' ') | (block == '\\');
         memcpy(not_plain, &block, sizeof not_plain);
         if ((not_plain[0] | not_plain[1]) != 0) {
-            /* Each byte that is not plain has become 0xff.  Find the first of them. */
+            /* The comparison has set each byte that is non-ASCII or needs an escape to 0xff, and
+             * all others to 0.  Find the first nonzero byte in the two 8-byte halves of the block.
+             */
             size_t half = not_plain[0] != 0 ? 0 : 1;
             size_t byte_in_half = (size_t)__builtin_ctzll(le64toh(not_plain[half])) / 8;
             return at + half * sizeof not_plain[0] + byte_in_half;

@@ -18,6 +18,8 @@
 #include <holdfast/command_line.h>
 #include <holdfast/histogram.h>
 #include <holdfast/limits.h>
+#include <holdfast/random.h>
+#include <holdfast/slice.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>

@@ -13,6 +13,7 @@
 #include <holdfast/connect.h>
 #include <holdfast/descriptors.h>
 #include <holdfast/limits.h>
+#include <holdfast/slice.h>
 #include <holdfast/text.h>
 
 #include <pthread.h>

@@ -5,9 +5,9 @@
 #include "../client_flags.h"
 #include "../output.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/client.h>
 #include <holdfast/json.h>
+#include <holdfast/slice.h>
 #include <holdfast/text.h>
 
 #include <ctype.h>

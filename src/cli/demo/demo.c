@@ -10,6 +10,7 @@
 #include "playground.h"
 
 #include <holdfast/command_line.h>
+#include <holdfast/flags.h>
 #include <holdfast/text.h>
 
 #include <event2/event.h>

@@ -7,19 +7,21 @@
  *
  * The page fetches the Raft state directly from each node, which is why the demo starts the nodes
  * with --allow-origin for this page. */
+#include "playground.h"
+
+#include "demo_cluster.h"
+
 #include <holdfast/api.h>
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/http.h>
 #include <holdfast/json.h>
+#include <holdfast/slice.h>
 
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "demo_cluster.h"
-#include "playground.h"
 
 enum { PORT = 8000 };
 

@@ -19,6 +19,7 @@
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/progress.h>
+#include <holdfast/slice.h>
 #include <holdfast/snapshot_file.h>
 #include <holdfast/statemachine_leases.h>
 #include <holdfast/statemachine_reads.h>

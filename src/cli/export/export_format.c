@@ -4,6 +4,7 @@
 #include "export_format.h"
 
 #include <holdfast/base64.h>
+#include <holdfast/blob.h>
 #include <holdfast/descriptors.h>
 #include <holdfast/json.h>
 #include <holdfast/limits.h>

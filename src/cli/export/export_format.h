@@ -10,7 +10,7 @@
 #define CLI_EXPORT_EXPORT_FORMAT_H
 
 #include <holdfast/backup_checksums.h>
-#include <holdfast/blob.h>
+#include <holdfast/slice.h>
 #include <holdfast/values.h>
 
 #include <cjson/cJSON.h>

@@ -17,6 +17,7 @@
 #include <holdfast/lock_key.h>
 #include <holdfast/panic.h>
 #include <holdfast/progress.h>
+#include <holdfast/slice.h>
 
 #include <cjson/cJSON.h>
 #include <inttypes.h>

@@ -15,6 +15,7 @@
 #include <holdfast/panic.h>
 #include <holdfast/progress.h>
 #include <holdfast/shortage.h>
+#include <holdfast/slice.h>
 #include <holdfast/text.h>
 
 #include <errno.h>

@@ -10,8 +10,8 @@
 
 #include "../output.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/command_line.h>
+#include <holdfast/slice.h>
 #include <holdfast/values.h>
 
 #include <string.h>

@@ -10,6 +10,7 @@
 #include "h2_state.h"
 #include "h2_stream.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/budget.h>
 #include <holdfast/http.h>
 #include <holdfast/limits.h>

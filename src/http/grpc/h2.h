@@ -4,7 +4,7 @@
 
 #include "../server_state.h"
 
-#include <holdfast/blob.h>
+#include <holdfast/slice.h>
 
 /* Takes the connection away from evhttp and returns true if `head` is the start of HTTP/2's
  * connection preface.  That is allowed only for a connection's first bytes, and only on a server

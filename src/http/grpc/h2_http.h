@@ -7,6 +7,7 @@
 #include "h2_state.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/slice.h>
 
 /* Sends a whole response.  The stream and its request must not be used afterwards. */
 void h2_http_reply(struct h2_stream *stream, const struct response *response, struct slice body);

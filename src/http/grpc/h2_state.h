@@ -6,9 +6,9 @@
 #include "../request/header_list.h"
 #include "../server_state.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/grpc.h>
 #include <holdfast/http.h>
+#include <holdfast/slice.h>
 
 #include <nghttp2/nghttp2.h>
 #include <string.h>

@@ -10,6 +10,7 @@
 #include "../evict.h"
 #include "../request/header_list.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/grpc.h>
 #include <holdfast/http.h>
 #include <holdfast/panic.h>

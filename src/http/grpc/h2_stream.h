@@ -5,7 +5,7 @@
 #include "../server_state.h"
 #include "h2_state.h"
 
-#include <holdfast/blob.h>
+#include <holdfast/slice.h>
 
 struct h2_stream *h2_stream_new(struct h2 *h2, int32_t id);
 void h2_stream_free(struct h2_stream *stream);

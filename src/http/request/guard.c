@@ -7,7 +7,7 @@
  * with an HTML page instead of our JSON error. */
 #include "guard.h"
 
-#include <holdfast/blob.h>
+#include <holdfast/slice.h>
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -5,6 +5,8 @@
  * need no search. */
 #include "header_list.h"
 
+#include <holdfast/blob.h>
+
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>

@@ -19,6 +19,7 @@
 #include <holdfast/blob.h>
 #include <holdfast/http.h>
 #include <holdfast/panic.h>
+#include <holdfast/slice.h>
 
 #include <sys/param.h>
 

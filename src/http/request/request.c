@@ -11,6 +11,7 @@
 #include <holdfast/blob.h>
 #include <holdfast/budget.h>
 #include <holdfast/percent.h>
+#include <holdfast/slice.h>
 #include <holdfast/tls.h>
 
 #include <event2/keyvalq_struct.h>

@@ -6,7 +6,7 @@
 #include "../server_state.h"
 #include "response.h"
 
-#include <holdfast/blob.h>
+#include <holdfast/slice.h>
 
 /* Sends a whole response and frees the request.  This is http_reply for a caller that already has a
  * struct response. */

@@ -6,8 +6,8 @@
 #include "../request/guard.h"
 #include "../server_state.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/http.h>
+#include <holdfast/slice.h>
 #include <holdfast/text.h>
 
 /* The status and headers of a response, for HTTP/1 and HTTP/2.  The sender adds Date and

@@ -19,6 +19,7 @@
 #include <holdfast/grpc.h>
 #include <holdfast/http.h>
 #include <holdfast/panic.h>
+#include <holdfast/slice.h>
 
 #include <stdlib.h>
 

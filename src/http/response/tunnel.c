@@ -11,6 +11,7 @@
 #include <holdfast/blob.h>
 #include <holdfast/http.h>
 #include <holdfast/panic.h>
+#include <holdfast/slice.h>
 
 #include <stdlib.h>
 

@@ -27,6 +27,7 @@
 #include <holdfast/meta_table.h>
 #include <holdfast/node_identity.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/storage.h>
 

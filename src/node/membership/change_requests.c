@@ -24,6 +24,7 @@
 #include <holdfast/member_change.h>
 #include <holdfast/member_report.h>
 #include <holdfast/peer.h>
+#include <holdfast/slice.h>
 
 #include <stdio.h>
 

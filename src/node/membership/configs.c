@@ -16,6 +16,7 @@
 #include <holdfast/log_record.h>
 #include <holdfast/node.h>
 #include <holdfast/panic.h>
+#include <holdfast/slice.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_members.h>
 #include <holdfast/storage.h>

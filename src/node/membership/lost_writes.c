@@ -22,6 +22,7 @@
 #include <holdfast/log.h>
 #include <holdfast/meta_table.h>
 #include <holdfast/peer.h>
+#include <holdfast/slice.h>
 
 #include <inttypes.h>
 #include <sha256.h>

@@ -12,11 +12,11 @@
 #include "configs.h"
 
 #include <holdfast/arithmetic.h>
-#include <holdfast/blob.h>
 #include <holdfast/limits.h>
 #include <holdfast/member_report.h>
 #include <holdfast/node.h>
 #include <holdfast/node_identity.h>
+#include <holdfast/slice.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_charges.h>
 #include <holdfast/statemachine_members.h>

@@ -6,13 +6,13 @@
 #include "../peers.h"
 #include "configs.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/configuration.h>
 #include <holdfast/directory_identity.h>
 #include <holdfast/limits.h>
 #include <holdfast/log.h>
 #include <holdfast/node_identity.h>
 #include <holdfast/peer.h>
+#include <holdfast/slice.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_auth.h>
 

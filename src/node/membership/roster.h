@@ -13,6 +13,7 @@
 #include <holdfast/blob.h>
 #include <holdfast/member_report.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 
 /* Returns the checksum of this node's list of members, or 0 if it has no such list. */
 uint64_t roster_checksum(const struct node *node);

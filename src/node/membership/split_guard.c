@@ -22,6 +22,7 @@
 #include <holdfast/meta_table.h>
 #include <holdfast/node_identity.h>
 #include <holdfast/peer.h>
+#include <holdfast/slice.h>
 #include <holdfast/statemachine_members.h>
 
 #include <stdio.h>

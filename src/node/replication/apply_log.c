@@ -18,6 +18,7 @@
 #include <holdfast/histogram.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
+#include <holdfast/slice.h>
 #include <holdfast/statemachine_auth.h>
 #include <holdfast/statemachine_reads.h>
 

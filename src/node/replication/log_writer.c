@@ -14,6 +14,7 @@
 #include <holdfast/memory_limit.h>
 #include <holdfast/meta_table.h>
 #include <holdfast/panic.h>
+#include <holdfast/slice.h>
 #include <holdfast/statemachine.h>
 
 #include <stdio.h>

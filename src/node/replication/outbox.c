@@ -16,6 +16,7 @@
 #include <holdfast/frame.h>
 #include <holdfast/panic.h>
 #include <holdfast/peer.h>
+#include <holdfast/slice.h>
 
 #include <string.h>
 

@@ -13,6 +13,7 @@
 #include <holdfast/log_record.h>
 #include <holdfast/raft.h>
 #include <holdfast/set_aside.h>
+#include <holdfast/slice.h>
 
 /* The data that belongs to an event. The Raft core sees only indexes and terms, so the bytes that
  * it asks to store come from here. Only the fields for the type of the event are set. */

@@ -13,6 +13,7 @@
 #include <holdfast/blob.h>
 #include <holdfast/checksum.h>
 #include <holdfast/err.h>
+#include <holdfast/slice.h>
 #include <holdfast/statemachine.h>
 
 #include <inttypes.h>

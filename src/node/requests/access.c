@@ -14,6 +14,9 @@
 #include <holdfast/command_program.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
+#include <holdfast/missing_permission.h>
+#include <holdfast/permission_checks.h>
+#include <holdfast/slice.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_auth.h>
 #include <holdfast/statemachine_import.h>

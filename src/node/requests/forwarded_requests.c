@@ -22,6 +22,7 @@
 #include <holdfast/node.h>
 #include <holdfast/op.h>
 #include <holdfast/peer.h>
+#include <holdfast/slice.h>
 
 #include <string.h>
 

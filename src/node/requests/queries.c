@@ -21,6 +21,8 @@
 #include <holdfast/blob.h>
 #include <holdfast/command_result.h>
 #include <holdfast/kv.h>
+#include <holdfast/permission_checks.h>
+#include <holdfast/slice.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_auth.h>
 #include <holdfast/statemachine_compaction.h>

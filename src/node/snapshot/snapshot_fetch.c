@@ -44,6 +44,7 @@
 #include <holdfast/progress.h>
 #include <holdfast/set_aside.h>
 #include <holdfast/shortage.h>
+#include <holdfast/slice.h>
 #include <holdfast/snapshot_info.h>
 #include <holdfast/statemachine.h>
 

@@ -31,6 +31,7 @@
 #include <holdfast/panic.h>
 #include <holdfast/peer.h>
 #include <holdfast/progress.h>
+#include <holdfast/slice.h>
 #include <holdfast/snapshot_info.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_compaction.h>

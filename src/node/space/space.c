@@ -14,6 +14,7 @@
 #include "space_measure.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/blob.h>
 #include <holdfast/member_report.h>
 #include <holdfast/raft.h>
 #include <holdfast/statemachine.h>

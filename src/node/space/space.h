@@ -17,10 +17,10 @@
 #include "../node_private.h"
 #include "space_sample.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/command_result.h>
 #include <holdfast/log_record.h>
 #include <holdfast/node.h>
+#include <holdfast/slice.h>
 
 /* Call at startup, and again after a snapshot has replaced the state. */
 void space_start(struct node *node);

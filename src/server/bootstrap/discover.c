@@ -27,6 +27,8 @@
 #include <holdfast/node_identity.h>
 #include <holdfast/options.h>
 #include <holdfast/panic.h>
+#include <holdfast/random.h>
+#include <holdfast/slice.h>
 #include <holdfast/values.h>
 
 #include <cjson/cJSON.h>

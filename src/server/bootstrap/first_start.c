@@ -15,8 +15,6 @@
 #include "../rejoin_advice.h"
 #include "join.h"
 
-#include <holdfast/blob.h>
-#include <holdfast/clock.h>
 #include <holdfast/data_directory.h>
 #include <holdfast/directory_identity.h>
 #include <holdfast/limits.h>
@@ -26,7 +24,9 @@
 #include <holdfast/node_identity.h>
 #include <holdfast/protections.h>
 #include <holdfast/raft.h>
+#include <holdfast/random.h>
 #include <holdfast/server.h>
+#include <holdfast/slice.h>
 #include <holdfast/storage.h>
 #include <holdfast/values.h>
 

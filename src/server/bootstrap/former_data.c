@@ -16,13 +16,13 @@
  * should not take the place of a node that has data. */
 #include "former_data.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/data_directory.h>
 #include <holdfast/directory_advice.h>
 #include <holdfast/directory_scan.h>
 #include <holdfast/limits.h>
 #include <holdfast/panic.h>
 #include <holdfast/readonly.h>
+#include <holdfast/slice.h>
 #include <holdfast/storage.h>
 #include <holdfast/values.h>
 

@@ -28,6 +28,8 @@
 #include <holdfast/node.h>
 #include <holdfast/node_identity.h>
 #include <holdfast/options.h>
+#include <holdfast/random.h>
+#include <holdfast/slice.h>
 #include <holdfast/text.h>
 #include <holdfast/values.h>
 

@@ -35,6 +35,7 @@
 #include <holdfast/options.h>
 #include <holdfast/peer.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 #include <holdfast/values.h>
 
 #include <cjson/cJSON.h>

@@ -8,12 +8,13 @@
 #include "../tls_files.h"
 
 #include <holdfast/address.h>
-#include <holdfast/clock.h>
+#include <holdfast/blob.h>
 #include <holdfast/json_tree.h>
 #include <holdfast/log.h>
 #include <holdfast/node_identity.h>
 #include <holdfast/panic.h>
 #include <holdfast/peer.h>
+#include <holdfast/random.h>
 #include <holdfast/text.h>
 #include <holdfast/tls.h>
 

@@ -14,12 +14,12 @@
 
 #include "../process.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/http.h>
 #include <holdfast/http_client.h>
 #include <holdfast/json.h>
 #include <holdfast/options.h>
+#include <holdfast/slice.h>
 #include <holdfast/values.h>
 
 #include <cjson/cJSON.h>

@@ -7,9 +7,9 @@
 
 #include <holdfast/address.h>
 #include <holdfast/api.h>
-#include <holdfast/blob.h>
 #include <holdfast/json_tree.h>
 #include <holdfast/options.h>
+#include <holdfast/slice.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>

@@ -27,6 +27,9 @@
 #include <holdfast/command_program.h>
 #include <holdfast/limits.h>
 #include <holdfast/panic.h>
+#include <holdfast/permission_checks.h>
+#include <holdfast/role_edits.h>
+#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_auth.h>

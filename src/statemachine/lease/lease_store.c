@@ -28,7 +28,9 @@
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/lock_key.h>
+#include <holdfast/permission_checks.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 #include <holdfast/statemachine_leases.h>
 #include <holdfast/statemachine_members.h>

@@ -28,6 +28,7 @@
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
 #include <holdfast/panic.h>
+#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/storage.h>

@@ -16,6 +16,7 @@
 #include <holdfast/blob.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
+#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 
 #include <stdlib.h>

@@ -14,6 +14,7 @@
 #define STATEMACHINE_MVCC_KEY_GAPS_H
 
 #include <holdfast/blob.h>
+#include <holdfast/slice.h>
 
 #include <bsd/sys/tree.h>
 

@@ -16,11 +16,12 @@
 #include "versions.h"
 #include "work.h"
 
-#include <holdfast/auth.h>
 #include <holdfast/command_program.h>
 #include <holdfast/limits.h>
 #include <holdfast/panic.h>
 #include <holdfast/pattern.h>
+#include <holdfast/permission_checks.h>
+#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 
 #include <sys/param.h>

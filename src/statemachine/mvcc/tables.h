@@ -16,8 +16,8 @@
 #include "key_gaps.h"
 #include "write_buffer.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/err.h>
+#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 
 struct tables {

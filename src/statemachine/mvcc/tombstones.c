@@ -10,6 +10,7 @@
 #include "work.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/slice.h>
 
 /* A run of deleted keys is remembered only if passing it cost at least as much time as one search.
  * Stepping over a shorter run is faster than the search that would jump over it. */

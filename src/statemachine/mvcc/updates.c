@@ -14,6 +14,7 @@
 
 #include <holdfast/checksum.h>
 #include <holdfast/panic.h>
+#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
 

@@ -5,6 +5,7 @@
  * cost does not depend on changes to other keys.  If the key itself has changed often, one search
  * in TABLE_VERSIONS skips to within VERSION_STRIDE links of the view. */
 #include <holdfast/panic.h>
+#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 
 #include <sys/param.h>

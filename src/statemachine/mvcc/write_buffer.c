@@ -7,6 +7,7 @@
  * memory until it commits, so the node counts them when it decides whether to flush. */
 #include "write_buffer.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/limits.h>
 #include <holdfast/panic.h>
 #include <holdfast/row_charge.h>

@@ -11,7 +11,7 @@
 #ifndef STATEMACHINE_MVCC_WRITE_BUFFER_H
 #define STATEMACHINE_MVCC_WRITE_BUFFER_H
 
-#include <holdfast/blob.h>
+#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
 

@@ -23,6 +23,7 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/command_program.h>
+#include <holdfast/slice.h>
 
 #include <stdlib.h>
 

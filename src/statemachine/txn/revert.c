@@ -20,12 +20,12 @@
 #include "../mvcc/write_buffer.h"
 #include "program.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/command_program.h>
 #include <holdfast/command_result.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/lock_key.h>
+#include <holdfast/slice.h>
 #include <holdfast/statemachine_reads.h>
 
 enum {

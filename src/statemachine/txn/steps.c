@@ -25,10 +25,10 @@
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/auth.h>
-#include <holdfast/blob.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/log_record.h>
+#include <holdfast/slice.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_leases.h>
 #include <holdfast/statemachine_reads.h>

@@ -17,8 +17,6 @@
 #include "../snapshot/snapshot_swap.h"
 #include "../snapshot/state_stream.h"
 
-#include <holdfast/blob.h>
-#include <holdfast/clock.h>
 #include <holdfast/data_directory.h>
 #include <holdfast/directory_identity.h>
 #include <holdfast/hex.h>
@@ -28,8 +26,10 @@
 #include <holdfast/node_identity.h>
 #include <holdfast/progress.h>
 #include <holdfast/raft.h>
+#include <holdfast/random.h>
 #include <holdfast/row_stream.h>
 #include <holdfast/shortage.h>
+#include <holdfast/slice.h>
 #include <holdfast/snapshot_file.h>
 #include <holdfast/state_store.h>
 #include <holdfast/storage.h>

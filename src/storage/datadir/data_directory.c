@@ -16,7 +16,6 @@
 #include "startup_check.h"
 
 #include <holdfast/blob.h>
-#include <holdfast/clock.h>
 #include <holdfast/data_directory.h>
 #include <holdfast/lmdb_version_check.h>
 #include <holdfast/log.h>
@@ -24,6 +23,7 @@
 #include <holdfast/meta_table.h>
 #include <holdfast/node_identity.h>
 #include <holdfast/panic.h>
+#include <holdfast/random.h>
 #include <holdfast/snapshot_file.h>
 
 #include <dirent.h>

@@ -11,6 +11,8 @@
  * Renaming the new log's data file into place is the commit point.  Before that, the row `cluster`
  * is deleted from the state's `meta` table, so that the state is valid with both the old log and
  * the new log. */
+#include <holdfast/directory_recover.h>
+
 #include "../crash_point.h"
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
@@ -34,14 +36,15 @@
 #include <holdfast/command_header.h>
 #include <holdfast/configuration.h>
 #include <holdfast/data_directory.h>
-#include <holdfast/directory_recover.h>
 #include <holdfast/directory_scan.h>
 #include <holdfast/limits.h>
 #include <holdfast/log_record.h>
 #include <holdfast/log_store.h>
 #include <holdfast/meta_table.h>
 #include <holdfast/node_identity.h>
+#include <holdfast/random.h>
 #include <holdfast/readonly.h>
+#include <holdfast/slice.h>
 #include <holdfast/snapshot_file.h>
 #include <holdfast/text.h>
 #include <holdfast/verify.h>

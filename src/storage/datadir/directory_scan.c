@@ -15,12 +15,12 @@
 #include "directory_lock.h"
 #include "markers.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/data_directory.h>
 #include <holdfast/formats.h>
 #include <holdfast/lmdb_version_check.h>
 #include <holdfast/meta_table.h>
 #include <holdfast/set_aside.h>
+#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 
 #include <dirent.h>

@@ -9,7 +9,6 @@
 #include "../meta_rows.h"
 #include "create.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/data_directory.h>
 #include <holdfast/directory_identity.h>
 #include <holdfast/formats.h>
@@ -17,6 +16,7 @@
 #include <holdfast/meta_table.h>
 #include <holdfast/node_identity.h>
 #include <holdfast/panic.h>
+#include <holdfast/slice.h>
 #include <holdfast/text.h>
 
 #include <errno.h>

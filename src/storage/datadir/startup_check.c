@@ -12,10 +12,10 @@
 #include "../snapshot/snapshot_swap.h"
 #include "../snapshot/verify_steps.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/log_record.h>
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 #include <holdfast/verify.h>
 
 #include <errno.h>

@@ -15,7 +15,7 @@
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
-#include <holdfast/clock.h>
+#include <holdfast/random.h>
 
 #include <errno.h>
 #include <fcntl.h>

@@ -28,6 +28,7 @@
 #include <holdfast/blob.h>
 #include <holdfast/clock.h>
 #include <holdfast/log.h>
+#include <holdfast/slice.h>
 #include <holdfast/storage.h>
 
 #include <errno.h>

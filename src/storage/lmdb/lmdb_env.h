@@ -2,9 +2,9 @@
 #ifndef STORAGE_LMDB_LMDB_ENV_H
 #define STORAGE_LMDB_LMDB_ENV_H
 
-#include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/shortage.h>
+#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 
 #include <lmdb.h>

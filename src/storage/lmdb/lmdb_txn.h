@@ -12,9 +12,9 @@
 #include "../lmdb_internals/lmdb_numbers.h"
 #include "lmdb_env.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/meta_table.h>
+#include <holdfast/slice.h>
 
 #include <lmdb.h>
 

@@ -38,6 +38,7 @@
 #include <holdfast/raft.h>
 #include <holdfast/set_aside.h>
 #include <holdfast/shortage.h>
+#include <holdfast/slice.h>
 #include <holdfast/storage.h>
 #include <holdfast/text.h>
 

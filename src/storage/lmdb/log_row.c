@@ -6,6 +6,7 @@
 #include "../lmdb_internals/page_access.h"
 #include "lmdb_env.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/log_record.h>
 
 #include <lmdb.h>

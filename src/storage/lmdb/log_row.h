@@ -19,10 +19,10 @@
 #include "../lmdb_internals/lmdb_numbers.h"
 #include "lmdb_txn.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/log_store.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 
 #include <lmdb.h>
 

@@ -12,9 +12,9 @@
 #include "../value_checksum.h"
 #include "lmdb_env.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/formats.h>
 #include <holdfast/panic.h>
+#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 #include <holdfast/storage.h>
 #include <holdfast/text.h>

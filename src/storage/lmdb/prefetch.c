@@ -8,6 +8,7 @@
 #include "../writer_thread.h"
 #include "lmdb_env.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/job_queue.h>
 #include <holdfast/limits.h>
 

@@ -6,7 +6,7 @@
 
 #include "state_env.h"
 
-#include <holdfast/blob.h>
+#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 #include <holdfast/storage.h>
 

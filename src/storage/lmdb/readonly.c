@@ -17,6 +17,7 @@
 #include "state_env.h"
 #include "state_lmdb.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/formats.h>
 #include <holdfast/lmdb_version_check.h>
 #include <holdfast/meta_table.h>

@@ -9,6 +9,7 @@
 #include <holdfast/blob.h>
 #include <holdfast/formats.h>
 #include <holdfast/meta_table.h>
+#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 
 #include <lmdb.h>

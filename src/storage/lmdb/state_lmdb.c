@@ -34,6 +34,7 @@
 #include <holdfast/lmdb_stores.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
+#include <holdfast/slice.h>
 #include <holdfast/storage.h>
 
 #include <lmdb.h>

@@ -6,7 +6,7 @@
 #ifndef STORAGE_LMDB_INTERNALS_COLD_PAGES_H
 #define STORAGE_LMDB_INTERNALS_COLD_PAGES_H
 
-#include <holdfast/blob.h>
+#include <holdfast/slice.h>
 
 #include <lmdb.h>
 

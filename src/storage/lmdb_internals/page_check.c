@@ -12,6 +12,8 @@
 #include "lmdb_numbers.h"
 #include "page_format.h"
 
+#include <holdfast/blob.h>
+
 #include <lmdb.h>
 #include <stdint.h>
 #include <stdlib.h>

@@ -9,6 +9,7 @@
 #include "../lmdb/lmdb_txn.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/slice.h>
 
 #include <lmdb.h>
 

@@ -9,7 +9,7 @@
 
 #include "../lmdb/state_env.h"
 
-#include <holdfast/blob.h>
+#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 
 #include <lmdb.h>

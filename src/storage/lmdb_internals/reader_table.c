@@ -8,10 +8,11 @@
  * overrides getpid.  While an environment is being created or closed, getpid returns a random
  * number above all real pids. */
 #include "reader_table.h"
+
 #include "../files.h"
 #include "../lmdb/loop_reader.h"
 
-#include <holdfast/clock.h>
+#include <holdfast/random.h>
 
 #include <dirent.h>
 #include <fcntl.h>

@@ -14,6 +14,7 @@
 #include <holdfast/meta_table.h>
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 #include <holdfast/storage.h>
 
 #include <stdlib.h>

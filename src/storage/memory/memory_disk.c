@@ -9,12 +9,12 @@
 #include "../value_checksum.h"
 
 #include <holdfast/arithmetic.h>
-#include <holdfast/clock.h>
 #include <holdfast/formats.h>
 #include <holdfast/mark_row.h>
 #include <holdfast/memory_stores.h>
 #include <holdfast/node_identity.h>
 #include <holdfast/panic.h>
+#include <holdfast/random.h>
 
 #include <stdlib.h>
 #include <string.h>

@@ -10,6 +10,7 @@
 #include <holdfast/raft.h>
 #include <holdfast/row_stream.h>
 #include <holdfast/set_aside.h>
+#include <holdfast/slice.h>
 #include <holdfast/snapshot_info.h>
 #include <holdfast/state_store.h>
 #include <holdfast/storage.h>

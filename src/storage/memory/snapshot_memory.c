@@ -13,6 +13,7 @@
 #include <holdfast/memory_stores.h>
 #include <holdfast/panic.h>
 #include <holdfast/row_stream.h>
+#include <holdfast/slice.h>
 #include <holdfast/snapshot_store.h>
 #include <holdfast/state_store.h>
 #include <holdfast/storage.h>

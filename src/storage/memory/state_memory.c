@@ -11,6 +11,7 @@
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
 #include <holdfast/row_stream.h>
+#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 #include <holdfast/storage.h>
 

@@ -1,4 +1,6 @@
 /* snapshot_file.c - verifies a backup, or the data file of a state, and reads it in place. */
+#include <holdfast/snapshot_file.h>
+
 #include "../lmdb/lmdb_env.h"
 #include "../lmdb/state_lmdb.h"
 #include "../lmdb_internals/page_check.h"
@@ -6,11 +8,10 @@
 #include "stream_view.h"
 #include "verify_steps.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/checksum.h>
 #include <holdfast/progress.h>
 #include <holdfast/row_stream.h>
-#include <holdfast/snapshot_file.h>
+#include <holdfast/slice.h>
 #include <holdfast/verify.h>
 
 #include <errno.h>

@@ -7,10 +7,10 @@
 #include "snapshot_progress.h"
 #include "state_stream.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/data_directory.h>
 #include <holdfast/err.h>
 #include <holdfast/shortage.h>
+#include <holdfast/slice.h>
 #include <holdfast/verify.h>
 
 struct snapshot_job;

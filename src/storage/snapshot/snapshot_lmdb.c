@@ -22,6 +22,7 @@
 #include <holdfast/lmdb_stores.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
+#include <holdfast/slice.h>
 #include <holdfast/snapshot_store.h>
 #include <holdfast/state_store.h>
 #include <holdfast/storage.h>

@@ -19,6 +19,7 @@
 #include "state_stream.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/blob.h>
 #include <holdfast/log.h>
 #include <holdfast/row_stream.h>
 #include <holdfast/snapshot_store.h>

@@ -3,8 +3,8 @@
 #ifndef STORAGE_SNAPSHOT_SNAPSHOT_OUTGOING_H
 #define STORAGE_SNAPSHOT_SNAPSHOT_OUTGOING_H
 
-#include <holdfast/blob.h>
 #include <holdfast/err.h>
+#include <holdfast/slice.h>
 
 #include <stdint.h>
 

@@ -14,13 +14,13 @@
 #include "../meta_rows.h"
 #include "snapshot_progress.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/log.h>
 #include <holdfast/meta_table.h>
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
 #include <holdfast/set_aside.h>
 #include <holdfast/shortage.h>
+#include <holdfast/slice.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>

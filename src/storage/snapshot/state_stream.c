@@ -5,8 +5,8 @@
 #include "../format_version.h"
 #include "verify_steps.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/formats.h>
+#include <holdfast/slice.h>
 #include <holdfast/snapshot_info.h>
 #include <holdfast/text.h>
 

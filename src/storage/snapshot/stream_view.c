@@ -7,6 +7,7 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/row_stream.h>
+#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 
 #include <stdlib.h>

@@ -7,8 +7,8 @@
 
 #include "cert_names.h"
 
-#include <holdfast/clock.h>
 #include <holdfast/command_line.h>
+#include <holdfast/random.h>
 #include <holdfast/secret_file.h>
 #include <holdfast/shortage.h>
 #include <holdfast/text.h>

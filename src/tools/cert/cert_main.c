@@ -8,6 +8,8 @@
 
 #include <string.h>
 
+#include <holdfast/flags.h>
+
 #define AT(member) .at = offsetof(struct cert_options, member)
 #define YEAR_MS (365ULL * 24 * 60 * 60 * 1000)
 

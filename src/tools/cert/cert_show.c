@@ -4,7 +4,6 @@
 #include "cert_issue.h"
 #include "cert_names.h"
 #include <holdfast/address.h>
-#include <holdfast/blob.h>
 #include <holdfast/command_line.h>
 #include <holdfast/hex.h>
 #include <holdfast/text.h>
@@ -19,6 +18,8 @@
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
+
+#include <holdfast/slice.h>
 
 enum { TIMEOUT_SECONDS = 5, NAME_TEXT_MAX = 256 };
 

@@ -3,10 +3,10 @@
  * a secret, so nothing has to be filtered out. */
 #include "doctor_bundle.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/clock.h>
 #include <holdfast/command_line.h>
 #include <holdfast/shortage.h>
+#include <holdfast/slice.h>
 #include <holdfast/text.h>
 
 #include <cjson/cJSON.h>

@@ -10,7 +10,6 @@
 #include "doctor_meta.h"
 #include "doctor_state.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/command_line.h>
 #include <holdfast/directory_advice.h>
 #include <holdfast/directory_scan.h>
@@ -20,6 +19,7 @@
 #include <holdfast/readonly.h>
 #include <holdfast/set_aside.h>
 #include <holdfast/shortage.h>
+#include <holdfast/slice.h>
 #include <holdfast/snapshot_info.h>
 #include <holdfast/storage.h>
 #include <holdfast/text.h>

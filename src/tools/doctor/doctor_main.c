@@ -10,6 +10,7 @@
 #include <holdfast/command_line.h>
 #include <holdfast/connect.h>
 #include <holdfast/err.h>
+#include <holdfast/flags.h>
 #include <holdfast/options.h>
 #include <holdfast/statemachine_leases.h>
 #include <holdfast/text.h>

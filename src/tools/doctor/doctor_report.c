@@ -2,9 +2,9 @@
  * exit status. */
 #include "doctor_report.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/command_line.h>
 #include <holdfast/progress.h>
+#include <holdfast/slice.h>
 #include <holdfast/text.h>
 
 #include <stdarg.h>

@@ -4,13 +4,13 @@
 #include "../readonly_walk.h"
 #include "doctor_report.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/data_directory.h>
 #include <holdfast/err.h>
 #include <holdfast/kv.h>
 #include <holdfast/node.h>
 #include <holdfast/progress.h>
 #include <holdfast/readonly.h>
+#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 #include <holdfast/statemachine_leases.h>
 #include <holdfast/text.h>

@@ -9,10 +9,11 @@
 #include <holdfast/auth.h>
 #include <holdfast/base64.h>
 #include <holdfast/blob.h>
-#include <holdfast/clock.h>
 #include <holdfast/command_line.h>
 #include <holdfast/grpc.h>
 #include <holdfast/limits.h>
+#include <holdfast/random.h>
+#include <holdfast/slice.h>
 #include <holdfast/text.h>
 
 #include <src/api/etcd/etcd.pb-c.h>

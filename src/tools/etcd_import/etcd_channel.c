@@ -6,6 +6,7 @@
 #include "etcd_channel.h"
 
 #include <holdfast/address.h>
+#include <holdfast/blob.h>
 #include <holdfast/grpc.h>
 #include <holdfast/kv.h>
 #include <holdfast/panic.h>

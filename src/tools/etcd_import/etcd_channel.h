@@ -7,7 +7,7 @@
 #ifndef TOOLS_ETCD_IMPORT_ETCD_CHANNEL_H
 #define TOOLS_ETCD_IMPORT_ETCD_CHANNEL_H
 
-#include <holdfast/blob.h>
+#include <holdfast/slice.h>
 #include <holdfast/values.h>
 
 struct channel_config {

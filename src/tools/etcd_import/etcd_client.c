@@ -5,6 +5,7 @@
 #include <holdfast/clock.h>
 #include <holdfast/grpc.h>
 #include <holdfast/limits.h>
+#include <holdfast/slice.h>
 #include <holdfast/values.h>
 
 #include <stdio.h>

@@ -11,8 +11,8 @@
 #include "import_survey.h"
 
 #include <holdfast/auth.h>
-#include <holdfast/blob.h>
 #include <holdfast/command_line.h>
+#include <holdfast/slice.h>
 #include <holdfast/text.h>
 
 #include <src/api/etcd/etcd.pb-c.h>

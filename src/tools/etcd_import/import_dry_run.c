@@ -18,6 +18,7 @@
 #include <holdfast/grpc.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
+#include <holdfast/slice.h>
 #include <holdfast/text.h>
 
 #include <cjson/cJSON.h>

@@ -26,7 +26,9 @@
 #include <holdfast/command_import.h>
 #include <holdfast/command_line.h>
 #include <holdfast/connect.h>
+#include <holdfast/flags.h>
 #include <holdfast/secret_file.h>
+#include <holdfast/slice.h>
 #include <holdfast/tools.h>
 #include <holdfast/values.h>
 

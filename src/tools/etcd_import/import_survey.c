@@ -2,6 +2,7 @@
  * report those that exceed Holdfast's limits.  It also prints the progress and error messages that
  * all modes of etcd-import share. */
 #include "import_survey.h"
+
 #include "import.h"
 
 #include <holdfast/checksum.h>

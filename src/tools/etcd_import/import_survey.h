@@ -5,8 +5,8 @@
 
 #include "etcd_client.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/kv.h>
+#include <holdfast/slice.h>
 
 struct survey {
     void (*visit)(const struct kv_item *item); /* If not NULL, this is called for each key. */

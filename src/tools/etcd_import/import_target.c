@@ -6,10 +6,11 @@
 #include "import.h"
 
 #include <holdfast/base64.h>
-#include <holdfast/clock.h>
+#include <holdfast/blob.h>
 #include <holdfast/command_line.h>
 #include <holdfast/json_tree.h>
 #include <holdfast/limits.h>
+#include <holdfast/random.h>
 #include <holdfast/text.h>
 
 #include <cjson/cJSON.h>

@@ -6,9 +6,9 @@
 #ifndef TOOLS_ETCD_IMPORT_IMPORT_TARGET_H
 #define TOOLS_ETCD_IMPORT_IMPORT_TARGET_H
 
-#include <holdfast/blob.h>
 #include <holdfast/client.h>
 #include <holdfast/command_import.h>
+#include <holdfast/slice.h>
 
 struct target {
     struct holdfast *db;

@@ -3,9 +3,9 @@
 #ifndef TOOLS_INSPECT_INSPECT_H
 #define TOOLS_INSPECT_INSPECT_H
 
-#include <holdfast/blob.h>
 #include <holdfast/command_program.h>
 #include <holdfast/options.h>
+#include <holdfast/slice.h>
 
 #include <stdio.h>
 

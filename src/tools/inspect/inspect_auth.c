@@ -8,6 +8,7 @@
 #include <holdfast/auth.h>
 #include <holdfast/command_auth.h>
 #include <holdfast/command_lease.h>
+#include <holdfast/role_edits.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>

@@ -12,6 +12,7 @@
 #include <holdfast/json.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
+#include <holdfast/slice.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_import.h>
 #include <holdfast/statemachine_leases.h>

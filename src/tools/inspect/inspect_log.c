@@ -16,6 +16,7 @@
 #include <holdfast/limits.h>
 #include <holdfast/log_record.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>

@@ -8,9 +8,10 @@
 #include "inspect_output.h"
 #include "inspect_state.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/command_line.h>
+#include <holdfast/flags.h>
 #include <holdfast/percent.h>
+#include <holdfast/slice.h>
 #include <holdfast/tools.h>
 
 #include <inttypes.h>

@@ -1,12 +1,12 @@
 /* inspect_meta.c - `holdfast inspect meta` prints, for both the log and the state, the rows of the
  * `meta` table, the number of entries and the size of the file. */
-#include <holdfast/blob.h>
 #include <holdfast/command_line.h>
 #include <holdfast/err.h>
 #include <holdfast/json.h>
 #include <holdfast/meta_table.h>
 #include <holdfast/raft.h>
 #include <holdfast/readonly.h>
+#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 #include <holdfast/storage.h>
 #include <holdfast/text.h>

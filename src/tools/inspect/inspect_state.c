@@ -7,13 +7,13 @@
 #include "inspect_keys.h"
 #include "inspect_output.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/command_idempotency.h>
 #include <holdfast/command_line.h>
 #include <holdfast/command_result.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
 #include <holdfast/meta_table.h>
+#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 #include <holdfast/text.h>
 

@@ -16,6 +16,7 @@
 #include <holdfast/command.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
+#include <holdfast/slice.h>
 
 enum { HEADER_SIZE = 8, ANY_GRANT = 0 };
 

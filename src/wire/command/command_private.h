@@ -4,12 +4,12 @@
 #ifndef WIRE_COMMAND_PRIVATE_H
 #define WIRE_COMMAND_PRIVATE_H
 
-#include <holdfast/blob.h>
 #include <holdfast/command.h>
 #include <holdfast/command_idempotency.h>
 #include <holdfast/command_program.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
+#include <holdfast/slice.h>
 
 /* ---- The optional header of a command (command_header.c) */
 

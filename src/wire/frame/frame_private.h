@@ -5,11 +5,11 @@
 
 #include "../cursor.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/envelope.h>
 #include <holdfast/frame.h>
 #include <holdfast/limits.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 
 enum {
     FRAME_HEADER_SIZE = 24,

@@ -6,12 +6,12 @@
 #include "../cursor.h"
 #include "frame_private.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/frame.h>
 #include <holdfast/log_record.h>
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 
 enum {
     /* Every message begins with its type, flags, sender, receiver and term, in this many bytes. */

@@ -5,6 +5,7 @@
 
 #include <holdfast/command_auth.h>
 #include <holdfast/log.h>
+#include <holdfast/missing_permission.h>
 #include <holdfast/statemachine_auth.h>
 
 #include <stdio.h>

@@ -3,6 +3,8 @@
 #include "src/node/requests/range_index.h"
 #include "tests/support/test.h"
 
+#include <holdfast/blob.h>
+
 #include <stdlib.h>
 
 enum { RANGES = 300, ROUNDS = 2000 };

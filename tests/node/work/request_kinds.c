@@ -6,6 +6,7 @@
 #include <holdfast/arithmetic.h>
 #include <holdfast/command_auth.h>
 #include <holdfast/command_header.h>
+#include <holdfast/role_edits.h>
 
 #include <stdio.h>
 #include <stdlib.h>

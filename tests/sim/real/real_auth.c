@@ -6,6 +6,7 @@
 #include "tests/sim/real/real.h"
 
 #include <holdfast/command_auth.h>
+#include <holdfast/role_edits.h>
 
 #include <inttypes.h>
 #include <stddef.h>

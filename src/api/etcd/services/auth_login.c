@@ -24,7 +24,9 @@
 #include <holdfast/err.h>
 #include <holdfast/http.h>
 #include <holdfast/limits.h>
+#include <holdfast/new_credentials.h>
 #include <holdfast/op.h>
+#include <holdfast/slice.h>
 #include <holdfast/statemachine_auth.h>
 #include <holdfast/values.h>
 

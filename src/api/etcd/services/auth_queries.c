@@ -15,6 +15,7 @@
 #include <holdfast/command_auth.h>
 #include <holdfast/err.h>
 #include <holdfast/op.h>
+#include <holdfast/slice.h>
 #include <holdfast/statemachine_auth.h>
 
 #include <src/api/etcd/etcd.pb-c.h>

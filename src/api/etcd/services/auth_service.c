@@ -13,11 +13,13 @@
 
 #include <holdfast/admission.h>
 #include <holdfast/auth.h>
-#include <holdfast/blob.h>
 #include <holdfast/command_auth.h>
 #include <holdfast/err.h>
 #include <holdfast/grpc.h>
 #include <holdfast/limits.h>
+#include <holdfast/new_credentials.h>
+#include <holdfast/role_edits.h>
+#include <holdfast/slice.h>
 
 #include <src/api/etcd/etcd.pb-c.h>
 #include <string.h>

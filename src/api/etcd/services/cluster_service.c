@@ -16,18 +16,18 @@
 #include "../rpc.h"
 #include "services.h"
 
-#include <holdfast/admission.h>
 #include <holdfast/auth.h>
-#include <holdfast/blob.h>
 #include <holdfast/configuration.h>
 #include <holdfast/err.h>
 #include <holdfast/grpc.h>
 #include <holdfast/limits.h>
 #include <holdfast/member_change.h>
+#include <holdfast/new_credentials.h>
 #include <holdfast/node.h>
 #include <holdfast/node_identity.h>
 #include <holdfast/op.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 
 #include <src/api/etcd/etcd.pb-c.h>
 #include <stdlib.h>

@@ -14,13 +14,13 @@
 #include "../txn_compiler.h"
 #include "services.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/command.h>
 #include <holdfast/command_program.h>
 #include <holdfast/err.h>
 #include <holdfast/grpc.h>
 #include <holdfast/kv.h>
 #include <holdfast/op.h>
+#include <holdfast/slice.h>
 
 #include <src/api/etcd/etcd.pb-c.h>
 

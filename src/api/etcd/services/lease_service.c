@@ -9,13 +9,13 @@
 #include "../rpc_stream.h"
 #include "services.h"
 
-#include <holdfast/admission.h>
-#include <holdfast/blob.h>
 #include <holdfast/command_lease.h>
 #include <holdfast/err.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
+#include <holdfast/new_credentials.h>
 #include <holdfast/op.h>
+#include <holdfast/slice.h>
 #include <holdfast/statemachine_reads.h>
 
 #include <src/api/etcd/etcd.pb-c.h>

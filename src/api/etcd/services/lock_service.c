@@ -16,8 +16,6 @@
 #include "../rpc_stream.h"
 #include "services.h"
 
-#include <holdfast/admission.h>
-#include <holdfast/blob.h>
 #include <holdfast/command_lease.h>
 #include <holdfast/command_program.h>
 #include <holdfast/err.h>
@@ -25,7 +23,9 @@
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/lock_key.h>
+#include <holdfast/new_credentials.h>
 #include <holdfast/op.h>
+#include <holdfast/slice.h>
 
 #include <src/api/etcd/etcd.pb-c.h>
 #include <string.h>

@@ -10,7 +10,6 @@
 #include "../rpc_stream.h"
 #include "services.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/checksum.h>
 #include <holdfast/err.h>
 #include <holdfast/grpc.h>
@@ -19,6 +18,7 @@
 #include <holdfast/node.h>
 #include <holdfast/obstacle.h>
 #include <holdfast/op.h>
+#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 #include <holdfast/statemachine_reads.h>
 

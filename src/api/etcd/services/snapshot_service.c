@@ -16,6 +16,7 @@
 #include <holdfast/err.h>
 #include <holdfast/log.h>
 #include <holdfast/op.h>
+#include <holdfast/slice.h>
 
 #include <inttypes.h>
 #include <src/api/etcd/etcd.pb-c.h>

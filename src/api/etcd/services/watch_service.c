@@ -27,12 +27,12 @@
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/auth.h>
-#include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/grpc.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/op.h>
+#include <holdfast/slice.h>
 
 #include <src/api/etcd/etcd.pb-c.h>
 #include <stdio.h>

@@ -7,6 +7,7 @@
 #include <holdfast/err.h>
 #include <holdfast/job_queue.h>
 #include <holdfast/limits.h>
+#include <holdfast/role_edits.h>
 #include <holdfast/text.h>
 
 #include <cjson/cJSON.h>

@@ -5,8 +5,8 @@
 #include "../../problem.h"
 
 #include <holdfast/auth.h>
-#include <holdfast/blob.h>
 #include <holdfast/json.h>
+#include <holdfast/slice.h>
 
 #include <cjson/cJSON.h>
 

@@ -20,6 +20,7 @@
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/op.h>
+#include <holdfast/slice.h>
 
 #include <cjson/cJSON.h>
 #include <inttypes.h>

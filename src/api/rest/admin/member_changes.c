@@ -17,7 +17,6 @@
 
 #include <holdfast/address.h>
 #include <holdfast/api.h>
-#include <holdfast/blob.h>
 #include <holdfast/command_result.h>
 #include <holdfast/configuration.h>
 #include <holdfast/err.h>
@@ -31,6 +30,7 @@
 #include <holdfast/op.h>
 #include <holdfast/peer.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 #include <holdfast/text.h>
 
 #include <cjson/cJSON.h>

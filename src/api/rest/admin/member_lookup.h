@@ -4,9 +4,9 @@
 
 #include "../../problem.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/node.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 
 struct member_query {
     struct slice text; /* The member's id, name or raft address, as the request gives it. */

@@ -15,10 +15,10 @@
 #include "../../parameters.h"
 #include "../../respond.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/json.h>
 #include <holdfast/panic.h>
+#include <holdfast/slice.h>
 
 #include <cjson/cJSON.h>
 #include <ctype.h>

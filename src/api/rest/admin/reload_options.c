@@ -11,6 +11,7 @@
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/json.h>
+#include <holdfast/slice.h>
 
 #include <string.h>
 

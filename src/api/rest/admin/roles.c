@@ -17,6 +17,7 @@
 #include <holdfast/http.h>
 #include <holdfast/json.h>
 #include <holdfast/limits.h>
+#include <holdfast/slice.h>
 #include <holdfast/statemachine_auth.h>
 
 #include <cjson/cJSON.h>

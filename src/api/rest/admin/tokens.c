@@ -11,7 +11,6 @@
 #include "auth_json.h"
 #include "roles.h"
 
-#include <holdfast/admission.h>
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
 #include <holdfast/command_auth.h>
@@ -21,6 +20,9 @@
 #include <holdfast/http.h>
 #include <holdfast/json.h>
 #include <holdfast/limits.h>
+#include <holdfast/new_credentials.h>
+#include <holdfast/role_edits.h>
+#include <holdfast/slice.h>
 #include <holdfast/statemachine_auth.h>
 
 #include <cjson/cJSON.h>

@@ -1,0 +1,14 @@
+/* random.h - reads the kernel's source of random numbers.
+ *
+ * src/raft, src/statemachine and src/node must not call this function.  Their callers pass them
+ * a random seed, so that tests can replay a run exactly. */
+#ifndef HOLDFAST_RANDOM_H
+#define HOLDFAST_RANDOM_H
+
+#include <stdint.h>
+
+/* Fills `out` with `size` bytes from the kernel's cryptographic random source.  The process exits
+ * if that source is unavailable. */
+void random_bytes(void *out, uint64_t size);
+
+#endif
