@@ -20,11 +20,9 @@
 #ifndef HOLDFAST_STATEMACHINE_H
 #define HOLDFAST_STATEMACHINE_H
 
-#include <holdfast/blob.h>
 #include <holdfast/command_result.h>
 #include <holdfast/err.h>
 #include <holdfast/log_record.h>
-#include <holdfast/permission_checks.h>
 #include <holdfast/raft.h>
 #include <holdfast/slice.h>
 #include <holdfast/state_store.h>

@@ -13,6 +13,8 @@
 #include <holdfast/blob.h>
 #include <holdfast/command.h>
 #include <holdfast/limits.h>
+#include <holdfast/permission_checks.h>
+#include <holdfast/slice.h>
 
 struct statemachine;
 

@@ -11,10 +11,10 @@
 #define HOLDFAST_STATEMACHINE_LEASES_H
 
 #include <holdfast/auth.h>
-#include <holdfast/blob.h>
 #include <holdfast/command_lease.h>
 #include <holdfast/err.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 #include <holdfast/statemachine_reads.h>
 
 struct statemachine;

@@ -13,6 +13,7 @@
 #include <holdfast/command.h>
 #include <holdfast/configuration.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 
 struct statemachine;
 

@@ -17,13 +17,13 @@
 #ifndef HOLDFAST_STATEMACHINE_READS_H
 #define HOLDFAST_STATEMACHINE_READS_H
 
-#include <holdfast/auth.h>
 #include <holdfast/blob.h>
 #include <holdfast/command_program.h>
 #include <holdfast/command_result.h>
 #include <holdfast/err.h>
 #include <holdfast/kv.h>
 #include <holdfast/log_record.h>
+#include <holdfast/slice.h>
 #include <holdfast/when.h>
 
 struct statemachine;

@@ -17,10 +17,12 @@
  * The timeline identifies the cluster's sequence of revisions (statemachine_timeline).  A restore
  * keeps the timeline and the cluster version, and removes the other rows. */
 #include "configuration.h"
+
 #include "members.h"
 #include "mvcc/tables.h"
 #include "statemachine_private.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/checksum.h>
 #include <holdfast/cluster_version.h>
 #include <holdfast/command.h>
@@ -28,7 +30,6 @@
 #include <holdfast/limits.h>
 #include <holdfast/meta_table.h>
 #include <holdfast/panic.h>
-#include <holdfast/slice.h>
 #include <holdfast/snapshot_store.h>
 #include <holdfast/statemachine_members.h>
 #include <holdfast/text.h>

@@ -2,9 +2,9 @@
 #ifndef STATEMACHINE_CONFIGURATION_H
 #define STATEMACHINE_CONFIGURATION_H
 
-#include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 
 struct statemachine;
 

@@ -2,10 +2,10 @@
 #ifndef STATEMACHINE_MEMBERS_H
 #define STATEMACHINE_MEMBERS_H
 
-#include <holdfast/blob.h>
 #include <holdfast/command.h>
 #include <holdfast/err.h>
 #include <holdfast/raft.h>
+#include <holdfast/slice.h>
 
 struct statemachine;
 

@@ -20,6 +20,7 @@
 #include "revision_jump.h"
 #include "statemachine_private.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/checksum.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>

@@ -24,7 +24,6 @@
 #include <holdfast/configuration.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
-#include <holdfast/permission_checks.h>
 #include <holdfast/raft.h>
 #include <holdfast/slice.h>
 #include <holdfast/state_store.h>

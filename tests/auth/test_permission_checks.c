@@ -7,6 +7,7 @@
 #include <holdfast/command_auth.h>
 #include <holdfast/command_header.h>
 #include <holdfast/missing_permission.h>
+#include <holdfast/permission_checks.h>
 
 #include <stdlib.h>
 

@@ -21,6 +21,7 @@
 #include "../statemachine_private.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/auth.h>
 #include <holdfast/blob.h>
 #include <holdfast/checksum.h>
 #include <holdfast/command_auth.h>

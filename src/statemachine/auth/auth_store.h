@@ -3,7 +3,6 @@
 #ifndef STATEMACHINE_AUTH_AUTH_STORE_H
 #define STATEMACHINE_AUTH_AUTH_STORE_H
 
-#include <holdfast/auth.h>
 #include <holdfast/command.h>
 #include <holdfast/command_result.h>
 #include <holdfast/err.h>

@@ -23,6 +23,7 @@
 #include "../statemachine_private.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/blob.h>
 #include <holdfast/budget.h>
 #include <holdfast/cluster_version.h>
 #include <holdfast/kv.h>
@@ -30,7 +31,6 @@
 #include <holdfast/lock_key.h>
 #include <holdfast/permission_checks.h>
 #include <holdfast/raft.h>
-#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 #include <holdfast/statemachine_leases.h>
 #include <holdfast/statemachine_members.h>

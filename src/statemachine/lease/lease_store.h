@@ -6,12 +6,12 @@
 #include "../mvcc/updates.h"
 
 #include <holdfast/auth.h>
-#include <holdfast/blob.h>
 #include <holdfast/command.h>
 #include <holdfast/command_lease.h>
 #include <holdfast/command_program.h>
 #include <holdfast/command_result.h>
 #include <holdfast/err.h>
+#include <holdfast/slice.h>
 #include <holdfast/statemachine_reads.h>
 
 struct statemachine;

@@ -28,7 +28,6 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/kv.h>
-#include <holdfast/slice.h>
 
 /* A row of TABLE_REVISIONS that a compaction has made unreadable, and that waits to be deleted. */
 struct obsolete_change {

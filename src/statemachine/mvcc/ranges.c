@@ -10,18 +10,19 @@
  * delimiter "/", the keys "a/1", "a/2" and "b" are listed as "a/" and "b", and "a/2" is never
  * visited. */
 #include "ranges.h"
+
 #include "rows.h"
 #include "tables.h"
 #include "tombstones.h"
 #include "versions.h"
 #include "work.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/command_program.h>
 #include <holdfast/limits.h>
 #include <holdfast/panic.h>
 #include <holdfast/pattern.h>
 #include <holdfast/permission_checks.h>
-#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 
 #include <sys/param.h>

@@ -4,9 +4,9 @@
 
 #include "mvcc.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/kv.h>
+#include <holdfast/slice.h>
 #include <holdfast/statemachine_reads.h>
 
 /* Lists or counts the keys that `query` selects, as of the position `view`.  Stops when the time

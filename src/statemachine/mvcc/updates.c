@@ -12,9 +12,9 @@
 #include "work.h"
 #include "write_buffer.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/checksum.h>
 #include <holdfast/panic.h>
-#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
 

@@ -7,9 +7,9 @@
 #include "mvcc.h"
 #include "rows.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/kv.h>
+#include <holdfast/slice.h>
 
 /* Adds a put of `key` to the next revision.  `before` is the key's current row in TABLE_KEYS, or
  * NULL if the key does not exist.  Sets *after to the new row.  `value` may point into the store or

@@ -4,14 +4,15 @@
  * follows the links to earlier changes of that key until it reaches one before the view.  So its
  * cost does not depend on changes to other keys.  If the key itself has changed often, one search
  * in TABLE_VERSIONS skips to within VERSION_STRIDE links of the view. */
+#include "versions.h"
+
+#include "work.h"
+
+#include <holdfast/blob.h>
 #include <holdfast/panic.h>
-#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 
 #include <sys/param.h>
-
-#include "versions.h"
-#include "work.h"
 
 /* A read of an old revision follows this many links to earlier changes before it searches
  * TABLE_VERSIONS for a shortcut.  Most such reads have found their version by then. */

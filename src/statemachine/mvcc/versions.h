@@ -8,9 +8,9 @@
 #include "rows.h"
 #include "tables.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/kv.h>
+#include <holdfast/slice.h>
 
 /* One version of a key.  `row.value_checksum` is set only if this is the key's latest version. */
 struct version {

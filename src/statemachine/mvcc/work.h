@@ -9,9 +9,9 @@
 #include "mvcc.h"
 #include "tables.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/limits.h>
 #include <holdfast/pattern.h>
+#include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
 

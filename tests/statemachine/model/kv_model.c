@@ -5,8 +5,10 @@
 #include "kv_model_space.h"
 #include "src/statemachine/mvcc/rows.h"
 
+#include <holdfast/auth.h>
 #include <holdfast/lock_key.h>
 #include <holdfast/panic.h>
+#include <holdfast/permission_checks.h>
 #include <holdfast/statemachine_charges.h>
 
 #include <inttypes.h>

@@ -16,6 +16,7 @@
 #include <holdfast/log.h>
 #include <holdfast/node.h>
 #include <holdfast/pattern.h>
+#include <holdfast/permission_checks.h>
 #include <holdfast/statemachine_charges.h>
 
 #include <inttypes.h>
