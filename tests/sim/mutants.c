@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -14,21 +15,40 @@ struct found {
     char why[160];
 };
 
-static void find_mutant(const struct planted *p, struct found *found)
+/* How many variations of a pinned seed are tried before other seeds. */
+enum { VARIATIONS_MAX = 300 };
+
+static bool try_seed(const struct planted *p, uint64_t seed, struct found *found)
 {
     static struct sim_result result;
     static uint64_t coverage[SIM_COUNTERS_MAX];
+
+    found->seeds++;
+    sim_run(p->tier, seed, NULL, coverage, &result);
+    if (!result.failed)
+        return false;
+    found->found = true;
+    snprintf(found->why, sizeof found->why, "seed %" PRIu64 ": %.130s", seed, result.why);
+    found->why[strcspn(found->why, "\n")] = '\0';
+    return true;
+}
+
+/* A rare bug is pinned to a seed that once found it.  Almost any change to the node changes the
+ * events of that seed, but not its options, and those options suit the bug.  So the variations of
+ * the pinned seed find the bug much sooner than unrelated seeds do. */
+static void find_mutant(const struct planted *p, struct found *found)
+{
+    bool has_variations = p->first_seed != 1 && p->tier != SIM_CROSSING;
+    uint64_t n_variations = has_variations ? MIN(VARIATIONS_MAX, p->budget / 2) : 0;
+
     mutant_on = p->name;
-    for (uint64_t n = 0; n < p->budget; n++) {
-        found->seeds = n + 1;
-        sim_run(p->tier, p->first_seed + n, NULL, coverage, &result);
-        if (!result.failed)
-            continue;
-        found->found = true;
-        snprintf(found->why, sizeof found->why, "seed %" PRIu64 ": %.130s", p->first_seed + n,
-                 result.why);
-        found->why[strcspn(found->why, "\n")] = '\0';
-        return;
+    for (uint64_t n = 0; n <= n_variations; n++) {
+        if (try_seed(p, p->first_seed + n * SIM_VARIATION_STEP, found))
+            return;
+    }
+    for (uint64_t n = 1; n < p->budget; n++) {
+        if (try_seed(p, p->first_seed % SIM_VARIATION_STEP + n, found))
+            return;
     }
 }
 

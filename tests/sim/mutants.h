@@ -15,7 +15,7 @@ struct planted {
     const char *name;
     enum sim_tier tier;
     uint32_t budget; /* seeds */
-    uint32_t first_seed;
+    uint64_t first_seed;
     const char *what;
     bool slow; /* only with --all, or by name */
 };

@@ -15,6 +15,13 @@ const char *mutant_on;
 static jmp_buf end_of_run;
 static struct sim_result *running;
 static struct sim_catch *catching;
+static uint64_t variation; /* of the running seed; 0 is the seed itself */
+
+void sim_begin_variation(struct sim_random *random)
+{
+    if (variation != 0)
+        random->state = sim_draw(random) ^ variation;
+}
 
 void sim_run(enum sim_tier tier, uint64_t seed, FILE *trace, uint64_t *coverage,
              struct sim_result *result)
@@ -23,11 +30,12 @@ void sim_run(enum sim_tier tier, uint64_t seed, FILE *trace, uint64_t *coverage,
     running = result;
     catching = NULL;
     sim_trace_file = trace;
+    variation = seed / SIM_VARIATION_STEP;
     if (setjmp(end_of_run) == 0) {
         if (tier == SIM_CORE)
-            core_run_seed(seed, coverage);
+            core_run_seed(seed % SIM_VARIATION_STEP, coverage);
         else if (tier == SIM_NODE)
-            real_run_seed(seed, coverage);
+            real_run_seed(seed % SIM_VARIATION_STEP, coverage);
         else
             real_crossing_run(seed, coverage);
     }

@@ -24,11 +24,15 @@ struct sim_result {
 };
 
 enum {
-    SIM_WITNESS_SEED = 1000000000
-}; /* in tiers 1 and 2, seeds from this one on have witnesses */
-enum {
-    SIM_UPGRADE_SEED = 2000000000
-}; /* in tier 2 they mix two releases; the odd ones have witnesses */
+    /* In tiers 1 and 2, seeds from this one on have witnesses. */
+    SIM_WITNESS_SEED = 1000000000,
+    /* In tier 2, seeds from this one on mix two releases, and the odd ones have witnesses. */
+    SIM_UPGRADE_SEED = 2000000000,
+};
+
+/* Adding a multiple of this number to a seed of tier 1 or 2 gives a variation of that seed: a run
+ * with the same options, such as the number of nodes and the rates of faults, but other events. */
+#define SIM_VARIATION_STEP UINT64_C(1000000000000)
 
 enum sim_tier { SIM_CORE = 1, SIM_NODE = 2, SIM_CROSSING = 3 };
 
@@ -82,6 +86,9 @@ static inline uint64_t sim_draw(struct sim_random *random)
     z = (z ^ (z >> 27)) * UINT64_C(0x94d049bb133111eb);
     return z ^ (z >> 31);
 }
+
+/* Must be called when a run has drawn its options.  In a variation, it changes all later draws. */
+void sim_begin_variation(struct sim_random *random);
 
 static inline uint32_t sim_below(struct sim_random *random, uint32_t n)
 {

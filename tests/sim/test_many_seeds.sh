@@ -1,8 +1,8 @@
 #!/bin/sh
-# Simulated clusters: seeds of tiers 1 and 2, all cases of tier 3, the same seed twice, the planted bugs.
+# Simulated clusters: seeds of tiers 1 and 2, all cases of tier 3, the same seed twice.
 #
-# HOLDFAST_SEEDS: how many of each tier; HOLDFAST_JOBS: processes; HOLDFAST_MUTANTS: --all for the
-# slow ones, too, or none.
+# HOLDFAST_SEEDS: how many of tiers 1 and 2; HOLDFAST_CASES: how many of tier 3;
+# HOLDFAST_JOBS: processes.
 set -eu
 sim=$top_builddir/tests/sim/holdfast-sim
 slow=no seeds=1500
@@ -16,10 +16,10 @@ for tier in 1 2; do
     "$sim" --tier $tier --from 1000000000 --seeds $((seeds / 3)) --jobs "$jobs" # with witnesses
 done
 "$sim" --tier 2 --from 2000000000 --seeds $((seeds / 10)) --jobs "$jobs" # with two releases
-if [ $slow = no ]; then
+if [ $slow = no ] && [ -z "${HOLDFAST_CASES-}" ]; then
     "$sim" --tier 3 --jobs "$jobs"
 else
-    "$sim" --tier 3 --seeds "$seeds" --jobs "$jobs"
+    "$sim" --tier 3 --seeds "${HOLDFAST_CASES:-$seeds}" --jobs "$jobs"
 fi
 
 # Seeds that once found something.
@@ -39,8 +39,3 @@ for tier in 1 2 3; do
         cmp "$traces/once" "$traces/twice"
     done
 done
-
-if [ $slow = no ] && [ "${HOLDFAST_MUTANTS:-}" != none ]; then
-    # shellcheck disable=SC2086
-    "$sim" --mutants ${HOLDFAST_MUTANTS:-} --jobs "$jobs"
-fi

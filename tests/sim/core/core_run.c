@@ -792,6 +792,7 @@ void core_run_seed(uint64_t seed, uint64_t *coverage)
     core_world_begin(w, seed, coverage);
     draw_options(w);
     start_nodes(w);
+    sim_begin_variation(&w->random);
     sim_heap_add(&w->heap, w->now_us + 1, CORE_CLIENT, 0, 0, 0);
     sim_heap_add(&w->heap, w->now_us + sim_below(&w->random, 400000), CORE_FAULT, 0, 0, 0);
     if (w->options.compact_us > 0)

@@ -791,6 +791,7 @@ void real_run_seed(uint64_t seed, uint64_t *coverage)
     real_space_begin(w);
     real_space_options(w);
     begin(w);
+    sim_begin_variation(&w->random);
     for (uint64_t end = w->now_us + 1000 * (uint64_t)w->options.safety_ms; w->now_us < end;)
         real_run_event(w);
     heal(w);
