@@ -19,8 +19,8 @@ static char url[64];
 static void serve(int port_pipe)
 {
     struct rest rest;
-    struct one_node *one = one_node_new();
-    struct rest_backend backend = one_node_backend(one);
+    struct cluster *cluster = one_node_new(NULL);
+    struct rest_backend backend = one_node_backend(cluster);
     rest_init(&rest, &backend, NULL);
     uint16_t port = api_port(rest.server);
     if (write(port_pipe, &port, sizeof port) != sizeof port)

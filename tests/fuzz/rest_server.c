@@ -4,11 +4,11 @@
 #include "src/api/json_scan.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/pipe.h"
+#include "tests/node/one_node.h"
 
 #include <holdfast/api.h>
 #include <holdfast/http.h>
 #include <holdfast/log.h>
-#include <holdfast/memory_stores.h>
 
 #include <cjson/cJSON.h>
 #include <event2/event.h>
@@ -18,127 +18,39 @@
 
 enum { ANSWERS_MAX = 4 * 1024 * 1024, TURNS_MAX = 20000, QUIET_TURNS = 4, ELECTION_TURNS = 1000 };
 
-static const char own_address[] = "node1.example:9001";
-
 static struct event_base *base;
 struct node *rest_node;
-static struct memory_disk *disk;
-static struct log_store *log_store;
-static struct state_store *state_store;
-static struct network network;
+static struct cluster *cluster;
 struct api *rest_api;
-static uint64_t now;
-static bool woken, stored;
 unsigned char rest_responses[ANSWERS_MAX + 1];
 size_t rest_answers_size;
 
-/* ---- the node's runner */
+/* ---- the node.  The HTTP server uses the cluster's virtual clock, so an input always has the same
+ * effect. */
 
 static uint64_t now_ms(void *arg)
 {
     (void)arg;
-    return now;
+    return cluster_now(cluster);
 }
 
 static uint64_t now_us(void *arg)
 {
-    (void)arg;
-    return now * 1000;
-}
-
-static void wake(void *arg)
-{
-    (void)arg;
-    woken = true;
-}
-
-static void storage_wake(void *arg)
-{
-    (void)arg;
-    stored = true;
-}
-
-static void refused(void *arg, const char *why)
-{
-    (void)arg;
-    fprintf(stderr, "refused: %s\n", why);
-    abort();
-}
-
-static void send_nothing(struct network *net, raft_id to, enum lane lane, bool response,
-                         struct blob *frame)
-{
-    (void)net, (void)to, (void)lane, (void)response;
-    blob_unref(frame);
-}
-
-static void flush_nothing(struct network *net)
-{
-    (void)net;
-}
-
-static void linger_nothing(struct network *net, raft_id to, uint32_t ms)
-{
-    (void)net, (void)to, (void)ms;
-}
-
-static void set_no_peer(struct network *net, raft_id id, const char *address)
-{
-    (void)net, (void)id, (void)address;
-}
-
-static void forget_no_peer(struct network *net, raft_id id)
-{
-    (void)net, (void)id;
+    return 1000 * now_ms(arg);
 }
 
 static void start_node(void)
 {
-    static const struct network_ops ops = { send_nothing, flush_nothing,  linger_nothing,
-                                            set_no_peer,  forget_no_peer, NULL };
-    struct node_host host = {
-        .now_ms = now_ms, .now_us = now_us, .wall_ms = now_ms, .wake = wake, .refused = refused
-    };
-    struct storage_options storage = { .wake = storage_wake };
-    struct node_config config = { .http_addr = "node1.example:8001",
-                                  .n_members = 1,
-                                  .bootstraps = true,
-                                  .election_min_ms = 20,
-                                  .election_max_ms = 40,
-                                  .heartbeat_ms = 5,
-                                  .batch_entries = 100,
-                                  .flush_ms = 20,
-                                  .cache_bytes = 64 * 1024 * 1024,
-                                  .seed = 1,
-                                  .pre_vote = true,
-                                  .check_quorum = true };
-    char message[STORAGE_MESSAGE_MAX];
-    network.ops = &ops;
-    snprintf(config.identity.name, sizeof config.identity.name, "node1");
-    snprintf(config.identity.raft_addr, sizeof config.identity.raft_addr, "%s", own_address);
-    config.identity.id = id_of_address(own_address);
-    config.identity.cluster = cluster_id_of(&config.identity.id, 1);
-    config.members[0].id = config.identity.id;
-    snprintf(config.members[0].raft_addr, sizeof config.members[0].raft_addr, "%s", own_address);
-    disk = memory_disk_new(&config.identity);
-    log_store = log_memory_open(disk, &storage);
-    state_store = state_memory_open(disk, &storage);
-    FUZZ_MUST(node_new(&config, &host, log_store, state_store, NULL, &network, &rest_node,
-                       message) == OK);
+    struct cluster_options options = one_node_options();
+    options.start_ms = options.start_wall_ms = 1000;
+    options.log_keep = 1; /* so that a few requests reach the compaction of the log */
+    cluster = cluster_new(&options);
+    rest_node = cluster_node(cluster, 0);
 }
 
 static void turn_node(void)
 {
-    now++;
-    for (int i = 0; i < 100 && (stored || woken || now >= node_deadline(rest_node)); i++) {
-        if (stored) {
-            stored = false;
-            node_on_storage(rest_node);
-        } else {
-            woken = false;
-            node_run(rest_node);
-        }
-    }
+    cluster_run(cluster, 1);
 }
 
 void rest_server_turn(void)
@@ -175,8 +87,6 @@ void rest_server_start(struct admission *admission)
         base = event_base_new();
         FUZZ_MUST(base != NULL && event_base_priority_init(base, 3) == 0);
     }
-    now = 1000;
-    woken = stored = true;
     start_node();
     FUZZ_MUST(api_new(base, &config, rest_node, &rest_api, message) == OK);
     for (int i = 0;; i++) {
@@ -191,10 +101,7 @@ void rest_server_start(struct admission *admission)
 void rest_server_stop(void)
 {
     api_free(rest_api);
-    log_store->ops->close(log_store);
-    state_store->ops->close(state_store);
-    node_free(rest_node);
-    memory_disk_free(disk);
+    cluster_free(cluster);
 }
 
 /* ---- the client */
@@ -289,7 +196,7 @@ static void on_done(struct op *op)
 void rest_server_do(struct op *op)
 {
     bool done = false;
-    op->deadline_ms = now + ELECTION_TURNS;
+    op->deadline_ms = cluster_now(cluster) + ELECTION_TURNS;
     op->done = on_done;
     op->user = &done;
     node_submit(rest_node, op);

@@ -63,7 +63,8 @@ struct cluster {
     struct cluster_options options;
     uint64_t now_ms, random;
     uint32_t clock_reads;
-    uint64_t wall_off_ms; /* how far all wall clocks are ahead */
+    uint64_t wall_base_ms; /* the wall clock minus the monotonic clock */
+    uint64_t wall_off_ms;  /* how far all wall clocks are ahead */
     struct member members[CLUSTER_NODES_MAX];
     struct node_peer peers[CLUSTER_NODES_MAX];
     struct packets packets;
@@ -103,7 +104,7 @@ static uint64_t now_us(void *arg)
 static uint64_t wall_ms(void *arg)
 {
     const struct member *member = arg;
-    return 1700000000000 + now_ms(arg) + member->cluster->wall_off_ms;
+    return member->cluster->wall_base_ms + now_ms(arg) + member->cluster->wall_off_ms;
 }
 
 static void wake(void *arg)
@@ -307,19 +308,29 @@ void cluster_listen(struct cluster *cluster, uint32_t to, void (*fn)(void *, str
 
 /* ---- starting and crashing */
 
-static void start(struct cluster *cluster, uint32_t i)
+static void open_stores(struct cluster *cluster, struct member *member)
 {
-    struct member *member = &cluster->members[i];
     struct storage_options storage = { .wake = storage_wake,
                                        .wake_arg = member,
                                        .log_map_bytes = cluster->options.log_map_bytes,
                                        .state_map_bytes = member->state_map_bytes > 0
                                                               ? member->state_map_bytes
                                                               : cluster->options.state_map_bytes };
-    member->network.ops = &net_ops;
     member->log = log_memory_open(member->disk, &storage);
+    if (cluster->options.state != NULL) {
+        ASSERT(cluster->options.n == 1 && member->boots == 0);
+        member->state = cluster->options.state;
+        return;
+    }
     member->state = state_memory_open(member->disk, &storage);
     member->snapshots = snapshot_memory_open(member->disk, &storage);
+}
+
+static void start(struct cluster *cluster, uint32_t i)
+{
+    struct member *member = &cluster->members[i];
+    member->network.ops = &net_ops;
+    open_stores(cluster, member);
     memory_disk_identity(member->disk, &member->identity);
     if (member->moved_to[0] != '\0')
         memcpy(member->identity.raft_addr, member->moved_to, sizeof member->moved_to);
@@ -349,6 +360,8 @@ static void start(struct cluster *cluster, uint32_t i)
     memcpy(config.members, member->joined ? member->initial : cluster->peers,
            config.n_members * sizeof config.members[0]);
     memcpy(config.secret, config.identity.incarnation, sizeof config.secret);
+    if (cluster->options.configure != NULL)
+        cluster->options.configure(&config);
     struct node_host host = { .now_ms = now_ms,
                               .now_us = now_us,
                               .wall_ms = wall_ms,
@@ -385,7 +398,7 @@ static void new_disk(struct cluster *cluster, uint32_t i)
     for (size_t k = 0; k < INCARNATION_SIZE; k++)
         identity.incarnation[k] = (unsigned char)draw(cluster);
     member->disk = memory_disk_new(&identity);
-    memory_disk_hold(member->disk, true);
+    memory_disk_hold(member->disk, !cluster->options.has_instant_disks);
 }
 
 struct cluster *cluster_new(const struct cluster_options *options)
@@ -395,7 +408,9 @@ struct cluster *cluster_new(const struct cluster_options *options)
     cluster->options = *options;
     cluster->random = options->seed;
     cluster->n_first = options->n;
-    cluster->now_ms = 1000;
+    cluster->now_ms = options->start_ms != 0 ? options->start_ms : 1000;
+    cluster->wall_base_ms =
+        options->start_wall_ms != 0 ? options->start_wall_ms - cluster->now_ms : 1700000000000;
     TAILQ_INIT(&cluster->packets);
     for (uint32_t i = 0; i < options->n; i++) {
         snprintf(cluster->peers[i].raft_addr, sizeof cluster->peers[i].raft_addr, "raft.test:%u",
@@ -465,6 +480,8 @@ void cluster_crash(struct cluster *cluster, uint32_t i, size_t kept)
     if (member->node == NULL)
         return;
     memory_disk_crash(member->disk, kept, kept);
+    if (cluster->options.state != NULL)
+        member->state->ops->close(member->state);
     node_free(member->node);
     member->node = NULL;
     drop_outgoing(member);
@@ -636,6 +653,19 @@ bool cluster_step(struct cluster *cluster, uint64_t until_ms)
     return true;
 }
 
+void cluster_skip_time(struct cluster *cluster, uint64_t ms)
+{
+    cluster->now_ms += ms;
+}
+
+bool cluster_take_wake(struct cluster *cluster, uint32_t i)
+{
+    struct member *member = &cluster->members[i];
+    bool was_woken = member->woken || member->storage_woken;
+    member->woken = member->storage_woken = false;
+    return was_woken;
+}
+
 void cluster_set_clocks(struct cluster *cluster, uint64_t ahead_ms)
 {
     cluster->wall_off_ms = ahead_ms;
@@ -755,6 +785,8 @@ struct state_store *cluster_state(struct cluster *cluster, uint32_t i)
 void cluster_hold_disk(struct cluster *cluster, uint32_t i, bool held)
 {
     cluster->members[i].held = held;
+    if (cluster->options.has_instant_disks)
+        memory_disk_hold(cluster->members[i].disk, held);
     if (held)
         memset(cluster->members[i].disk_at_ms, 0, sizeof cluster->members[i].disk_at_ms);
 }

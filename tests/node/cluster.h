@@ -1,6 +1,13 @@
-/* cluster.h - several real nodes in one process, for tests: the real src/node, state machine and
- * codecs on memory disks, a network and a clock that the test owns.  Everything follows from the
- * seed; nothing sleeps. */
+/* cluster.h - the harness for whole nodes in one process.  It runs the real src/node, state machine
+ * and codecs, and supplies memory disks, a network and a virtual clock.  A test never sleeps, and a
+ * seed always gives the same run.
+ *
+ *     struct cluster *cluster = cluster_new(&(struct cluster_options){ .n = 3, .seed = 1 });
+ *     int leader = cluster_await_leader(cluster);
+ *     cluster_crash(cluster, leader, 0);
+ *     ck_assert_int_ge(cluster_await_leader(cluster), 0);
+ *
+ * one_node.h has the options for a single node behind an HTTP server. */
 #ifndef TESTS_SUPPORT_CLUSTER_H
 #define TESTS_SUPPORT_CLUSTER_H
 
@@ -27,6 +34,16 @@ struct cluster_options {
     uint64_t cache_bytes;              /* 0: 8 MiB */
     uint64_t log_map_bytes;            /* 0: the default */
     uint64_t state_map_bytes;          /* 0: plenty */
+
+    /* The monotonic and the wall clock at the start.  0 selects a fixed default. */
+    uint64_t start_ms, start_wall_ms;
+    /* Each write is durable as soon as the node submits it, and needs no step of the cluster. */
+    bool has_instant_disks;
+    /* An empty state store, such as one on LMDB, in place of the memory store.  The cluster takes
+     * ownership.  It must have one node, which cannot restart or make snapshots. */
+    struct state_store *state;
+    /* If not NULL, this may change a node's configuration before each start. */
+    void (*configure)(struct node_config *config);
 };
 
 struct cluster *cluster_new(const struct cluster_options *options);
@@ -36,6 +53,11 @@ uint64_t cluster_now(const struct cluster *cluster);
 /* Runs the next thing that happens; false when `until_ms` came first. */
 bool cluster_step(struct cluster *cluster, uint64_t until_ms);
 void cluster_run(struct cluster *cluster, uint64_t ms);
+/* For a test that calls node_run itself.  The first function moves the clocks and runs nothing. The
+ * second returns whether the node or its disk has asked for another iteration since the last call.
+ */
+void cluster_skip_time(struct cluster *cluster, uint64_t ms);
+bool cluster_take_wake(struct cluster *cluster, uint32_t i);
 void cluster_set_clocks(struct cluster *cluster, uint64_t ahead_ms); /* wall clocks alone */
 /* Runs until `condition` holds; false if it does not within `ms`. */
 bool cluster_run_until(struct cluster *cluster, bool (*condition)(struct cluster *, void *),

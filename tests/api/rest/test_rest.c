@@ -1,36 +1,37 @@
 /* test_rest.c - the REST contract, row by row, over a socket and a real node. */
 #include "tests/node/one_node.h"
+#include "tests/storage/memory_faults.h"
 #include "tests/support/secure_socket.h"
 #include "tests/support/test.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
-static struct one_node *one;
+static struct cluster *cluster;
 static struct rest rest;
 
 static bool leads(void *arg)
 {
     struct node_status status;
     struct node_member members[MEMBERS_MAX];
-    node_status(one_node_node(arg), &status);
-    node_members(one_node_node(arg), members);
+    node_status(cluster_node(arg, 0), &status);
+    node_members(cluster_node(arg, 0), members);
     return status.role == RAFT_LEADER && status.applied == status.last &&
            members[0].name[0] != '\0';
 }
 
 static void set_up(void)
 {
-    one = one_node_new();
-    struct rest_backend backend = one_node_backend(one);
+    cluster = one_node_new(NULL);
+    struct rest_backend backend = one_node_backend(cluster);
     rest_init(&rest, &backend, NULL);
-    rest_until(&rest, leads, one);
+    rest_until(&rest, leads, cluster);
 }
 
 static void tear_down(void)
 {
     rest_fini(&rest);
-    one_node_free(one);
+    cluster_free(cluster);
 }
 
 static struct slice nothing(void)
@@ -563,19 +564,19 @@ TEST(a_write_that_is_not_durable_in_time_has_an_unknown_outcome)
 {
     const struct rest_response *response;
     for (int tries = 0;; tries++) {
-        one_node_hold_disk(one, true);
+        cluster_hold_disk(cluster, 0, true);
         response = rest_put(&rest, "/kv/a?timeout=30ms", "{\"value\":\"1\"}");
         if ((response->status != 429 && response->status != 503) || tries == 20)
             break;
         /* The node itself was writing something, so the write had not begun: once more. */
-        one_node_hold_disk(one, false);
-        rest_until(&rest, leads, one);
+        cluster_hold_disk(cluster, 0, false);
+        rest_until(&rest, leads, cluster);
         rest_expect(rest_put(&rest, "/kv/first", "{\"value\":\"1\"}"), 200);
     }
     rest_expect_error(response, 504, "timeout", "unknown", "30ms", "read");
     ck_assert(cJSON_IsFalse(cJSON_GetObjectItem(rest_member(response, "error"), "retryable")));
-    one_node_hold_disk(one, false);
-    rest_until(&rest, leads, one);
+    cluster_hold_disk(cluster, 0, false);
+    rest_until(&rest, leads, cluster);
     rest_expect(rest_get(&rest, "/kv/a"), 200); /* it was applied after all */
 }
 
@@ -597,7 +598,7 @@ TEST(every_response_has_the_common_headers)
             } while (rest_header(response, "Holdfast-Revision")[0] == '\0');
         ck_assert_str_eq(rest_header(response, "Holdfast-Node"), "node1");
         ck_assert_str_eq(rest_header(response, "Holdfast-Leader"),
-                         secure_text("http://node1.example:8001"));
+                         secure_text("http://http.test:8000"));
         ck_assert_str_eq(rest_header(response, "Holdfast-Revision"), "1");
     }
 }
@@ -607,13 +608,13 @@ TEST(status_describes_this_node)
     const struct rest_response *response = rest_get(&rest, "/status");
     char id[17];
     rest_expect(response, 200);
-    snprintf(id, sizeof id, "%016llx", (unsigned long long)id_of_address("node1.example:9001"));
+    snprintf(id, sizeof id, "%016llx", (unsigned long long)id_of_address("raft.test:9000"));
     ck_assert_str_eq(rest_text(response, "id"), id);
     ck_assert_str_eq(rest_text(response, "leader"), id);
     ck_assert_str_eq(rest_text(response, "name"), "node1");
     ck_assert_str_eq(rest_text(response, "state"), "leader");
     ck_assert_str_eq(rest_text(response, "leader_name"), "node1");
-    ck_assert_str_eq(rest_text(response, "leader_url"), secure_text("http://node1.example:8001"));
+    ck_assert_str_eq(rest_text(response, "leader_url"), secure_text("http://http.test:8000"));
     ck_assert_str_eq(rest_text(response, "version"), PACKAGE_VERSION);
     ck_assert_str_eq(rest_text(response, "storage"), "memory");
     static const char *const numbers[] = {
@@ -637,8 +638,8 @@ TEST(cluster_info_lists_all_members)
     ck_assert_int_eq(cJSON_GetArraySize(members), 1);
     ck_assert_str_eq(cJSON_GetObjectItem(member, "name")->valuestring, "node1");
     ck_assert_str_eq(cJSON_GetObjectItem(member, "role")->valuestring, "leader");
-    ck_assert_str_eq(cJSON_GetObjectItem(member, "raft_addr")->valuestring, "node1.example:9001");
-    ck_assert_str_eq(cJSON_GetObjectItem(member, "http_addr")->valuestring, "node1.example:8001");
+    ck_assert_str_eq(cJSON_GetObjectItem(member, "raft_addr")->valuestring, "raft.test:9000");
+    ck_assert_str_eq(cJSON_GetObjectItem(member, "http_addr")->valuestring, "http.test:8000");
     ck_assert_double_eq(cJSON_GetObjectItem(member, "lag")->valuedouble, 0);
     ck_assert_double_gt(cJSON_GetObjectItem(member, "match_index")->valuedouble, 0);
     ck_assert_double_eq(cJSON_GetObjectItem(member, "last_contact_ms")->valuedouble, 0);
@@ -716,7 +717,7 @@ TEST(version_and_the_route_list_are_served)
 
 static bool damaged(void *arg)
 {
-    return one_node_corrupt(arg, "a");
+    return memory_disk_corrupt_state(cluster_disk(arg, 0), TABLE_KEYS, slice_text("a"), 100);
 }
 
 TEST(a_corrupt_value_is_an_error_and_never_served)
@@ -724,7 +725,7 @@ TEST(a_corrupt_value_is_an_error_and_never_served)
     static const char body[] =
         "{\"value\":\"a value that is long enough to hold the damaged bit\"}";
     rest_expect(rest_put(&rest, "/kv/a", body), 200);
-    rest_until(&rest, damaged, one); /* once it has reached the store */
+    rest_until(&rest, damaged, cluster); /* once it has reached the store */
     const struct rest_response *response = rest_get(&rest, "/kv/a");
     rest_expect_error(response, 500, "internal", "not_applied", NULL, NULL);
     ck_assert_ptr_null(strstr(response->body, "/tmp"));

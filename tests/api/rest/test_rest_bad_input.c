@@ -7,22 +7,22 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-static struct one_node *one;
+static struct cluster *cluster;
 static struct rest rest;
 
 static bool leads(void *arg)
 {
     struct node_status status;
-    node_status(one_node_node(arg), &status);
+    node_status(cluster_node(arg, 0), &status);
     return status.role == RAFT_LEADER && status.applied == status.last;
 }
 
 static void set_up(void)
 {
-    one = one_node_new();
-    struct rest_backend backend = one_node_backend(one);
+    cluster = one_node_new(NULL);
+    struct rest_backend backend = one_node_backend(cluster);
     rest_init(&rest, &backend, NULL);
-    rest_until(&rest, leads, one);
+    rest_until(&rest, leads, cluster);
     rest_expect(rest_put(&rest, "/kv/untouched", "{\"value\":\"1\"}"), 200);
 }
 
@@ -35,7 +35,7 @@ static void tear_down(void)
     ck_assert_double_eq(rest_number(response, "revision"), 2);
     rest_until_idle(&rest);
     rest_fini(&rest);
-    one_node_free(one);
+    cluster_free(cluster);
 }
 
 static void expect_bad(const struct rest_response *response, const char *message)

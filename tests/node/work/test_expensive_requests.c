@@ -23,7 +23,7 @@ enum {
     PER_KEY = 16 * SEARCH, /* for a request that may take time in proportion to its range */
 };
 
-static struct one_node *one;
+static struct cluster *cluster;
 static struct node *node;
 static const struct state_store_ops *store;
 static uint64_t work, pending;
@@ -54,7 +54,7 @@ static enum err step(struct state_cursor *c, bool backward, struct slice *key, s
 static void iterate(void)
 {
     uint64_t before = work;
-    one_node_skip_time(one, 1);
+    cluster_skip_time(cluster, 1);
     node_on_storage(node);
     node_run(node);
     if (work - before > WORK_PER_ITERATION)
@@ -71,8 +71,8 @@ static void flush(void)
 static void start(void)
 {
     static struct state_store_ops counting;
-    node = one_node_node(one = one_node_new());
-    one_node_stop_clock(one);
+    cluster = one_node_new(NULL);
+    node = cluster_node(cluster, 0);
     node->config.history_bytes = node->config.flush_ms = INT32_MAX;
     counting = *(store = node->state->ops);
     counting.get = get;
@@ -161,7 +161,7 @@ TEST(comparisons_and_lists_of_many_keys_end_at_a_limit)
     for (int i = 0; i < 3; i++)
         EXPECT_WRITE(repeat(op_set("x", ""), reads[i], RANGES), ERR_TOO_LARGE, PROGRAM_READ_MAX);
     EXPECT_WRITE(repeat(op_get("x"), reads[0], RANGES), ERR_TOO_LARGE, PROGRAM_READ_MAX);
-    one_node_free(one);
+    cluster_free(cluster);
 }
 
 TEST(counts_numbers_and_claims_end_at_the_limit)
@@ -185,7 +185,7 @@ TEST(counts_numbers_and_claims_end_at_the_limit)
     ck_assert_int_eq(run(batch_of(ops, 4 * BATCH_OPS_ORDINARY)), OK);
     flush();
     EXPECT_WRITE(repeat(claim, claim, RANGES), ERR_TOO_LARGE, PROGRAM_READ_MAX);
-    one_node_free(one);
+    cluster_free(cluster);
 }
 
 /* An ordinary entry may count little, so it must not read more than it counts. */
@@ -199,7 +199,7 @@ TEST(a_comparison_reads_no_key_after_the_one_that_decides_it)
     fill(BATCH_OPS_ORDINARY, 0);
     for (int i = 0; i < 3; i++) /* one search for the key, and one for its value */
         EXPECT_WRITE(repeat(op_set("x", ""), guards[i], RANGES), OK, (RANGES + 2) * 2 * SEARCH);
-    one_node_free(one);
+    cluster_free(cluster);
 }
 
 TEST(the_longest_programs_cost_in_proportion_to_their_steps)
@@ -215,7 +215,7 @@ TEST(the_longest_programs_cost_in_proportion_to_their_steps)
     for (uint32_t i = 0; i < BATCH_OPS_MAX; i++)
         ops[i] = i < RANGES ? op_delete_prefix("k") : op_get("k");
     EXPECT_WRITE(batch_of(ops, BATCH_OPS_MAX), ERR_TOO_LARGE, 2 * PROGRAM_READ_MAX);
-    one_node_free(one);
+    cluster_free(cluster);
 }
 
 TEST(comparisons_of_the_largest_value_end_at_the_limit)
@@ -226,7 +226,7 @@ TEST(comparisons_of_the_largest_value_end_at_the_limit)
     flush();
     EXPECT_WRITE(repeat(op_set("x", ""), guard(SCOPE_KEY, ASPECT_VALUE), BATCH_OPS_ORDINARY - 1),
                  ERR_TOO_LARGE, PROGRAM_READ_MAX + WORK_SLICE);
-    one_node_free(one);
+    cluster_free(cluster);
 }
 
 TEST(deleted_keys_are_not_visited_for_each_range)
@@ -238,7 +238,7 @@ TEST(deleted_keys_are_not_visited_for_each_range)
     EXPECT_WRITE(repeat(op_set("x", ""), list(1), RANGES), OK, PROGRAM_READ_MAX / 4);
     flush();
     EXPECT_WRITE(repeat(op_delete("x"), guard(SCOPE_PREFIX, ASPECT_VERSION), RANGES), OK, KEYS);
-    one_node_free(one);
+    cluster_free(cluster);
 }
 
 TEST(reverts_and_revocations_cost_in_proportion_to_their_keys)
@@ -253,7 +253,7 @@ TEST(reverts_and_revocations_cost_in_proportion_to_their_keys)
     flush();
     EXPECT_WRITE(program_of(revert), OK, KEYS * PER_KEY);
     ck_assert_uint_eq(statemachine_keys(node->sm), KEYS);
-    one_node_free(one);
+    cluster_free(cluster);
 }
 
 TEST(touches_and_kept_leases_cost_in_proportion_to_their_operations)
@@ -268,7 +268,7 @@ TEST(touches_and_kept_leases_cost_in_proportion_to_their_operations)
         EXPECT_WRITE(batch_of(ops, BATCH_OPS_MAX), OK, BATCH_OPS_MAX * 4 * SEARCH);
         flush();
     }
-    one_node_free(one);
+    cluster_free(cluster);
 }
 
 /* Gives "user" the most permissions, each for one of the first keys. */
@@ -320,7 +320,7 @@ TEST(the_longest_program_finds_the_last_permission_as_fast_as_the_first)
             last = time_to_authorize(TOKEN_ROLES_MAX * ROLE_PERMISSIONS_MAX - 1);
     printf("authorizing the longest program took %ld and %ld us\n", (long)first, (long)last);
     ck_assert_int_le(last, 20 * first + CLOCKS_PER_SEC / 100);
-    one_node_free(one);
+    cluster_free(cluster);
 }
 
 TEST(a_program_authorizes_a_lease_once)
@@ -332,7 +332,7 @@ TEST(a_program_authorizes_a_lease_once)
     EXPECT_WRITE(command_encode_as_user(TOKEN, 0, blob_slice(puts)), OK,
                  BATCH_OPS_ORDINARY * PER_KEY);
     blob_unref(puts);
-    one_node_free(one);
+    cluster_free(cluster);
 }
 
 static struct blob *put_megabyte(const char *key)
@@ -352,7 +352,7 @@ TEST(a_program_that_fails_late_has_changed_little)
     EXPECT_WRITE(repeat(op_delete_prefix("k0"), list(1), 40), ERR_TOO_LARGE, 16 * KEYS);
     ck_assert_int_eq(run(repeat(copy, copy, 160)), ERR_TOO_LARGE);
     EXPECT_WRITE(repeat(op_delete_prefix("k"), list(1), 20), OK, KEYS * PER_KEY);
-    one_node_free(one);
+    cluster_free(cluster);
 }
 
 TEST(writes_behind_a_put_in_flight_are_measured_and_applied_once)
@@ -380,7 +380,7 @@ TEST(writes_behind_a_put_in_flight_are_measured_and_applied_once)
         op_clear(&writes[i]);
     }
     blob_unref(txn);
-    one_node_free(one);
+    cluster_free(cluster);
 }
 
 TEST(all_kinds_of_work_together_share_one_budget)
@@ -415,7 +415,7 @@ TEST(all_kinds_of_work_together_share_one_budget)
         ck_assert_int_eq(reads[i / 5][i % 5].err, OK);
         op_clear(&reads[i / 5][i % 5]);
     }
-    one_node_free(one);
+    cluster_free(cluster);
 }
 
 /* ---- levels and patterns */
@@ -475,7 +475,7 @@ TEST(one_level_of_ten_folders_costs_about_ten_gets)
     flush();
     expect_level((struct list_query){ 0 }, 0, FOLDERS - 1, gets);
     expect_level((struct list_query){ 0 }, past, FOLDERS, 2 * gets);
-    one_node_free(one);
+    cluster_free(cluster);
 }
 
 /* Matching reads nothing from the store, so the iterations show whether it is charged. */
@@ -505,7 +505,7 @@ TEST(the_slowest_pattern_is_matched_in_slices)
         ck_assert_uint_eq(i < 3 ? reads[i].list.page.n : reads[i].watch.changes.size, 0);
         op_clear(&reads[i]);
     }
-    one_node_free(one);
+    cluster_free(cluster);
 }
 
 /* Each permission is a leap. */
@@ -522,7 +522,7 @@ TEST(a_level_visits_only_what_the_most_permissions_allow)
     ck_assert_uint_eq(op.list.page.n, PERMISSIONS);
     ck_assert_uint_le(work, PERMISSIONS * 3 * SEARCH);
     op_clear(&op);
-    one_node_free(one);
+    cluster_free(cluster);
 }
 
 /* More watches are woken than an iteration serves, so scans find most of them awake. */
@@ -553,5 +553,5 @@ TEST(watches_end_on_time_while_their_pattern_rejects_every_change)
         ck_assert_uint_gt(cursors[i].next.revision, first);
         op_clear(&watches[i]);
     }
-    one_node_free(one);
+    cluster_free(cluster);
 }

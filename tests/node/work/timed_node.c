@@ -31,14 +31,14 @@ void timed_node_start(struct timed_node *timed)
     if (err == OK)
         err = state_lmdb_open(timed->directory, &options, &state, message);
     ck_assert_msg(err == OK, "%s", message);
-    timed->one = one_node_new_with_state(state);
-    timed->node = one_node_node(timed->one);
+    timed->cluster = one_node_new(state);
+    timed->node = cluster_node(timed->cluster, 0);
     timed->node->config.history_bytes = timed->node->config.flush_ms = INT32_MAX;
 }
 
 void timed_node_stop(struct timed_node *timed)
 {
-    one_node_free(timed->one);
+    cluster_free(timed->cluster);
     data_directory_close(timed->directory);
     remove_tree(timed->path);
 }
@@ -78,12 +78,13 @@ struct cost timed_node_iterate(struct timed_node *timed, bool *is_idle)
     uint64_t sealed_before = sealed_bytes(node);
     uint64_t units_before = node->work_done, begun_ns = thread_time_ns();
     node_on_storage(node);
-    one_node_take_wake(timed->one); /* node_on_storage asks for the iteration that follows here */
+    cluster_take_wake(timed->cluster,
+                      0); /* node_on_storage asks for the iteration that follows here */
     node_run(node);
     struct cost cost = { thread_time_ns() - begun_ns, node->work_done - units_before };
     if (sealed_bytes(node) != sealed_before)
         cost.units += (sealed_before + sealed_bytes(node)) / SEALED_BYTES_PER_UNIT;
-    *is_idle = !one_node_take_wake(timed->one);
+    *is_idle = !cluster_take_wake(timed->cluster, 0);
     return cost;
 }
 
@@ -92,7 +93,7 @@ void timed_node_wait(struct timed_node *timed)
     if (statemachine_sealed(timed->node->sm))
         usleep(FLUSH_POLL_US);
     else
-        one_node_skip_time(timed->one, SKIPPED_MS);
+        cluster_skip_time(timed->cluster, SKIPPED_MS);
 }
 
 static void iterate_or_wait(struct timed_node *timed)

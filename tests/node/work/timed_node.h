@@ -15,7 +15,7 @@ struct cost {
 
 struct timed_node {
     struct node *node;
-    struct one_node *one;
+    struct cluster *cluster;
     struct data_directory *directory;
     char path[64];
 };
