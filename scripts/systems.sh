@@ -41,7 +41,8 @@ check_unstable() {
         as_root rsync --recursive --links --perms --checksum --delete --exclude=.git --include-from=- \
             --filter=':- .gitignore' "$top/" "$root/root/holdfast"
     mapfile -t variables < <(env | grep -E '^(HOLDFAST_(SEED|PATIENCE|CONFIGURE_FLAGS)|OMP_NUM_THREADS)=') # nproc obeys the last)
-    in_root "$root" "${variables[@]}" MAKEFLAGS=-k /root/holdfast/scripts/check -- "$@" | tee "$folder/check.log" |
+    in_root "$root" "${variables[@]}" MAKEFLAGS=-k /root/holdfast/scripts/check -- \
+        "TESTS=\$(QUICK_AND_MEDIUM_TESTS)" "$@" | tee "$folder/check.log" |
         sed -u 's/^/unstable: /'
     results=$(tail -n 1 "$folder/check.log")
     if [[ $results =~ ^([0-9]+)\ passed,\ ([0-9]+)\ failed$ ]]; then
@@ -92,17 +93,17 @@ check_library() {
     POSIX_ONLY="-U_GNU_SOURCE -D_POSIX_C_SOURCE=200809L" build_with_musl build-library --disable-server
 }
 
-# check_static FOLDER MAKE-ARGUMENTS...: the tests' own programs come from build-gcc.
+# check_static FOLDER MAKE-ARGUMENTS...: the tests' own programs come from the shared build.
 check_static() {
     local folder=$1
     shift
     [ "$(id -u)" = 0 ] || die "the tests of the static program need root, to give it an empty root directory"
-    if ! "$top/scripts/static" "${common_flags[@]}" || ! configure_in build-gcc --enable-developer; then
+    if ! "$top/scripts/static" "${common_flags[@]}" || ! configure_shared_build; then
         failed=$((failed + 1))
         return 0
     fi
-    make_in "$top/build-gcc" || return 0
+    make_in "$top/$shared_build" || return 0
     say "testing"
     HOLDFAST_STATIC=$folder/release/holdfast HOLDFAST=$top/tests/platforms/holdfast \
-        test_in "$top/build-gcc" check "TESTS=\$(STATIC_RUN)" "$@"
+        test_in "$top/$shared_build" check "TESTS=\$(STATIC_RUN)" "$@"
 }

@@ -24,18 +24,21 @@ tests_in = $(filter $1,$(FOUND_TESTS))
 NOT_IN_MAKE_CHECK = $(LONG_ONLY_TESTS) $(VALGRIND_TESTS) $(CONFORMANCE_TESTS) $(DEB_TESTS) \
     $(ARM64_TESTS) $(STATIC_TESTS) $(if $(FUZZ_ENGINE),$(FUZZ_TARGETS))
 ALL_TESTS = $(call in_start_order,$(filter-out $(NOT_IN_MAKE_CHECK),$(FOUND_TESTS)))
-QUICK_TESTS = $(filter-out $(SLOW_TESTS) $(THIRD_PARTY_TESTS),$(ALL_TESTS))
+C_TESTS = $(filter %.c,$(ALL_TESTS))
 # A cluster test starts real nodes.  That is what the tests in Python and bash do, except in these folders.
 CLUSTER_TESTS = $(filter-out tests/lint/% tests/scripts/% tests/bench/%,$(filter %.py %.bash,$(ALL_TESTS)))
+QUICK_AND_MEDIUM_TESTS = $(filter-out $(SLOW_TESTS) $(THIRD_PARTY_TESTS),$(ALL_TESTS))
+MEDIUM_CLUSTER_TESTS = $(filter-out $(QUICK_CLUSTER_TESTS),$(CLUSTER_TESTS))
+QUICK_TESTS = $(filter-out $(MEDIUM_TESTS) $(MEDIUM_CLUSTER_TESTS),$(QUICK_AND_MEDIUM_TESTS))
 
 # The two passes of scripts/check --all.  test_many_seeds.sh includes the seeds of test_few_seeds.sh.
 ASAN_PASS = $(filter-out $(WITHOUT_ASAN),$(CLUSTER_TESTS))
 PLAIN_PASS = $(filter-out $(filter-out $(WITH_AND_WITHOUT_ASAN),$(ASAN_PASS)) %/test_few_seeds.sh,$(ALL_TESTS))
 
 # The other variants of scripts/check.
-TSAN_RUN = $(filter $(filter-out $(NOT_IN_TSAN),$(QUICK_TESTS)) $(ALSO_IN_TSAN),$(ALL_TESTS))
-STATIC_RUN = $(STATIC_TESTS) $(filter-out $(NOT_IN_STATIC),$(filter $(CLUSTER_TESTS),$(QUICK_TESTS)))
-ARM64_RUN = $(ARM64_TESTS) $(filter $(ALSO_IN_ARM64),$(filter %.c,$(QUICK_TESTS)))
+TSAN_RUN = $(filter $(filter-out $(NOT_IN_TSAN),$(QUICK_AND_MEDIUM_TESTS)) $(ALSO_IN_TSAN),$(ALL_TESTS))
+STATIC_RUN = $(STATIC_TESTS) $(filter-out $(NOT_IN_STATIC),$(filter $(CLUSTER_TESTS),$(QUICK_AND_MEDIUM_TESTS)))
+ARM64_RUN = $(ARM64_TESTS) $(filter $(ALSO_IN_ARM64),$(filter %.c,$(QUICK_AND_MEDIUM_TESTS)))
 CONFORMANCE_RUN = $(call tests_in,$(CONFORMANCE_TESTS)) $(call tests_in,$(ALSO_IN_CONFORMANCE))
 LONG_RUN = $(call in_start_order,$(call tests_in,$(LONG_ONLY_TESTS) $(ALSO_IN_LONG)))
 
@@ -46,6 +49,10 @@ check-long: all
 check-valgrind: all
 	$(MAKE) $(AM_MAKEFLAGS) check TESTS='$$(VALGRIND_TESTS)'
 .PHONY: check-quick check-long check-valgrind
+
+# Builds what the cluster tests need, without running them.
+test-tools: all $(TEST_TOOLS) $(check_LTLIBRARIES)
+.PHONY: test-tools
 
 # Prints a suite or a class, one test on each line: make -s list-QUICK_TESTS
 list-%:
@@ -69,8 +76,8 @@ tests/%.o: tests/%.c
 	$(AM_V_CC)$(COMPILE) $(OPTIMIZATION) -MMD -MP -c -o $@ $<
 -include $(wildcard $(patsubst %.c,%.d,$(filter %.c,$(TEST_SOURCES))))
 
-# Optimizing the test cases themselves takes longer than it saves.
-$(filter-out tests/fuzz/%,$(C_PROGRAMS:=.o)): OPTIMIZATION = -Og
+# Optimizing the test cases themselves takes longer than it saves.  The fixtures are optimized.
+$(filter-out tests/fuzz/%,$(C_PROGRAMS:=.o)): OPTIMIZATION = -O0 -U_FORTIFY_SOURCE
 
 # A folder can give a program more objects as prerequisites, and more archives in MORE_LIBS.
 $(C_PROGRAMS): %: %.o tests/libsupport.a $(PROGRAM_ARCHIVES) libclient.la
