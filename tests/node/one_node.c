@@ -10,7 +10,7 @@ static void configure(struct node_config *config)
     config->election_max_ms = 40;
     config->heartbeat_ms = 5;
     config->flush_ms = 20;
-    config->history_bytes = 0; /* the node drops old revisions only on request */
+    config->history_bytes = 0; /* so that the node compacts its history even in a short test */
 }
 
 struct cluster_options one_node_options(void)
