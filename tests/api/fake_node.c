@@ -3,6 +3,7 @@
 
 #include <holdfast/clock.h>
 #include <holdfast/panic.h>
+#include <holdfast/statemachine_auth.h>
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -9,6 +9,7 @@
 
 #include <holdfast/base64.h>
 #include <holdfast/command_auth.h>
+#include <holdfast/statemachine_auth.h>
 #include <holdfast/values.h>
 #include <stdio.h>
 #include <sys/socket.h>

@@ -10,6 +10,7 @@
 
 #include <stdint.h>
 
+struct auth_rights;
 struct statemachine;
 
 MUST_CHECK enum err auth_store_load(struct statemachine *sm);
